@@ -13,22 +13,22 @@ extension APIHandler {
     // MARK: Request bodies
 
     /// Parses the body, which must be a non-empty JSON object (API-019).
-    private func body(of request: ServerRequest) throws(NotAnswered) -> JSONObject {
-        guard request.header("content-length") != nil else { throw .page(411) }
-        guard let object = try? JSON.parse(request.body).object, !object.isEmpty else { throw .page(400) }
+    private func body(of request: ServerRequest) throws(APIError) -> JSONObject {
+        guard request.header("content-length") != nil else { throw .errorPage(411) }
+        guard let object = try? JSON.parse(request.body).object, !object.isEmpty else { throw .errorPage(400) }
         return object
     }
 
     /// Parses the body as a JSON object. An empty body is treated as an empty object (API-020).
-    private func optionalBody(of request: ServerRequest) throws(NotAnswered) -> JSONObject {
+    private func optionalBody(of request: ServerRequest) throws(APIError) -> JSONObject {
         if request.header("content-length") == nil || request.body.isEmpty { return [:] }
-        guard let object = try? JSON.parse(request.body).object else { throw .page(400) }
+        guard let object = try? JSON.parse(request.body).object else { throw .errorPage(400) }
         return object
     }
 
     // MARK: Configuration
 
-    func patchConfiguration(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func patchConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let changes = try body(of: request)
         // The patch is merged again if another client has changed the configuration in the meantime. If the outcome of
         // a write is unknown, the next read shows whether it was applied.
@@ -37,7 +37,7 @@ extension APIHandler {
             guard let stored = try await readCluster().configuration else { return .errorPage(503) }
             var values = stored.values
             let isNew = values.apply(patch: changes)
-            if let problem = DynamicSettings.refusal(values, replacing: stored.values) { return .text(400, problem) }
+            if let problem = DynamicSettings.rejectionReason(values, replacing: stored.values) { return .text(400, problem) }
             let outcome: WriteOutcome =
                 isNew
                 ? await backend.writeConfiguration(values, ifVersion: stored.version) : .written(stored.version)
@@ -55,13 +55,13 @@ extension APIHandler {
     /// The maximum number of attempts for a write that conflicts with other clients.
     private static let writeAttempts = 5
 
-    func putConfiguration(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func putConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let values = try body(of: request)
         let cluster = try await readCluster()
-        if let stored = cluster.configuration, values.isWrittenLike(stored.values) {
+        if let stored = cluster.configuration, values.isEquivalent(to: stored.values) {
             return .json(200, .object(values))
         }
-        if let problem = DynamicSettings.refusal(values, replacing: cluster.configuration?.values ?? [:]) {
+        if let problem = DynamicSettings.rejectionReason(values, replacing: cluster.configuration?.values ?? [:]) {
             return .text(400, problem)
         }
         let outcome = await backend.writeConfiguration(values, ifVersion: nil)
@@ -75,17 +75,17 @@ extension APIHandler {
 
     // MARK: Leadership
 
-    func switchover(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func switchover(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         try await moveLeadership(.switchover, request)
     }
 
-    func failover(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func failover(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         try await moveLeadership(.failover, request)
     }
 
     private func moveLeadership(
         _ action: SwitchoverRequest.Action, _ request: ServerRequest
-    ) async throws(NotAnswered) -> ServerResponse {
+    ) async throws(APIError) -> ServerResponse {
         let body = try body(of: request)
         let cluster = try await readCluster()
         let command = SwitchoverCommand(
@@ -93,7 +93,7 @@ extension APIHandler {
         return await command.run(action, body: body)
     }
 
-    func deleteSwitchover(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func deleteSwitchover(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         for attempt in 0..<Self.writeAttempts {
             guard let planned = try await readCluster().failover, planned.scheduledAt != nil else {
                 // An earlier attempt might have deleted it even though its response was lost.
@@ -108,14 +108,14 @@ extension APIHandler {
     }
 
     /// The body must contain `"failover": true`, so that a stray request does not start a drill.
-    func drill(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
-        guard try body(of: request)["failover"] == true else { throw .page(400) }
-        return await backend.playDead().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
+    func drill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        guard try body(of: request)["failover"] == true else { throw .errorPage(400) }
+        return await backend.simulateFailure().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
     }
 
     // MARK: PostgreSQL
 
-    func restart(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func restart(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try optionalBody(of: request)
         if !body.isEmpty { log.debug("received restart request: \(body.text(.spaced))") }
         if body["schedule"] != nil, await isPaused() {
@@ -129,7 +129,7 @@ extension APIHandler {
             }
             switch await backend.restart(restart.request) {
             case .restarted: return .text(200, "restarted successfully")
-            case .notDone(let reason): return .text(503, reason)
+            case .notRestarted(let reason): return .text(503, reason)
             }
         } catch {
             return error.response
@@ -146,54 +146,54 @@ extension APIHandler {
         return settings(of: cluster).isPaused
     }
 
-    func reinitialize(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func reinitialize(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try optionalBody(of: request)
         if !body.isEmpty { log.debug("received reinitialize request: \(body.text(.spaced))") }
-        let force = body["force"].flatMap(Tags.truth) ?? false
-        let fromLeader = body["from_leader"].flatMap(Tags.truth) ?? false
+        let force = body["force"].flatMap(Tags.parseBoolean) ?? false
+        let fromLeader = body["from_leader"].flatMap(Tags.parseBoolean) ?? false
         guard let refusal = await backend.reinitialize(force: force, fromLeader: fromLeader) else {
             return .text(200, "reinitialize started")
         }
         return .text(503, refusal.message, headers: [(ReinitRefusal.headerName, refusal.headerValue)])
     }
 
-    func examineUpgrade(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
-        guard let question = UpgradeQuestion(body: try body(of: request)) else {
+    func checkUpgrade(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        guard let question = UpgradeRequest(body: try body(of: request)) else {
             return .text(400, "expected {\"version\": 17}, and perhaps \"bin_dir\" with a whole path")
         }
-        return .json(200, .object(await backend.examine(question).json))
+        return .json(200, .object(await backend.checkUpgrade(question).json))
     }
 
     func sigterm(_ request: ServerRequest) -> ServerResponse { .text(202, "shutdown scheduled") }
 
     // MARK: Requests between members
 
-    func citus(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
-        if let notice = CitusNotice(body: try body(of: request)) { await backend.take(notice) }
+    func citus(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        if let notice = CitusNotice(body: try body(of: request)) { await backend.handle(notice) }
         return .text(200, "OK")
     }
 
-    func heartbeat(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func heartbeat(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try body(of: request)
         guard let name = body["name"]?.string else { return .errorPage(400) }
         if body["leaves"] == true {
-            await backend.farewell(of: MemberName(name))
+            await backend.handleStepDown(of: MemberName(name))
             return .text(200, "Heard")
         }
         let version = body["sync_version"]?.string.map { KeyVersion($0) }
-        return switch await backend.heartbeat(of: MemberName(name), on: version) {
+        return switch await backend.handleHeartbeat(from: MemberName(name), on: version) {
         case .promised(let span):
-            .text(200, "Heard", headers: [(HeartbeatAnswer.promiseHeader, String(span.inNanoseconds / 1_000_000))])
-        case .sealed: .text(409, HeartbeatAnswer.sealedText)
+            .text(200, "Heard", headers: [(HeartbeatResponse.promiseHeader, String(span.inNanoseconds / 1_000_000))])
+        case .sealed: .text(409, HeartbeatResponse.sealedText)
         case .refused: .text(409, "Another leader is known")
         case .failed(let reason): .text(503, reason)
         }
     }
 
-    func failsafe(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func failsafe(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard status.current.settings.isFailsafeModeEnabled else { return .errorPage(502) }
-        guard let notice = FailsafeNotice(body: try body(of: request)) else { return .errorPage(400) }
-        switch await backend.failsafe(notice) {
+        guard let notice = FailsafeRequest(body: try body(of: request)) else { return .errorPage(400) }
+        switch await backend.handleFailsafe(notice) {
         case .accepted(let position, let promise):
             let headers = position.map { [("lsn", String($0.number))] } ?? []
             return .text(200, "Accepted", headers: headers + [("ttl", String(promise.wholeSeconds))])

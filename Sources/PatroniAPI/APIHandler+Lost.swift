@@ -10,7 +10,7 @@ extension APIHandler {
     /// `?changes` and `?stream=ID` return row values, so they require authentication even if the rest of the API is open.
     func lostPage(_ request: ServerRequest) async -> ServerResponse {
         let (id, wantsChanges) = (request.queryValue("stream"), request.queryFlags.contains("changes"))
-        if id != nil || wantsChanges, !knowsClients {
+        if id != nil || wantsChanges, !authenticatesClients {
             return .text(403, "row values are shown only if restapi.authentication or restapi.verify_client is set")
         }
         if let id {

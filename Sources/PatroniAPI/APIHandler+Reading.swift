@@ -17,50 +17,50 @@ extension APIHandler {
         .bareStatus(HealthCheck(status.current, now: time.now).isAlive ? 200 : 503)
     }
 
-    func readiness(_ request: ServerRequest, _ picture: StatusPicture) -> ServerResponse {
-        guard let reason = HealthCheck(picture.snapshot, now: time.now).whyNotReady(request.query) else {
+    func readiness(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
+        guard let reason = HealthCheck(rendered.snapshot, now: time.now).notReadyReason(request.query) else {
             return .bareStatus(200)
         }
         log.debug("Readiness check failure: \(reason)")
         return .bareStatus(503)
     }
 
-    func healthCheck(_ request: ServerRequest, _ picture: StatusPicture) -> ServerResponse {
+    func healthCheck(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
         let now = time.now
-        let status = HealthCheck(picture.snapshot, now: now).passes(request.path, request.query) ? 200 : 503
-        if Route.wantsStatusOnly(request.method) { return .bareStatus(status) }
-        return .page(status, "application/json", picture.body(.status, at: now))
+        let status = HealthCheck(rendered.snapshot, now: now).passes(request.path, request.query) ? 200 : 503
+        if Route.isStatusOnly(request.method) { return .bareStatus(status) }
+        return .page(status, "application/json", rendered.body(.status, at: now))
     }
 
-    func statusPage(_ request: ServerRequest, _ picture: StatusPicture) -> ServerResponse {
-        .page(200, "application/json", picture.body(.status, at: time.now))
+    func statusPage(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
+        .page(200, "application/json", rendered.body(.status, at: time.now))
     }
 
     /// The metrics of a primary include whether writes are blocked, which has to be checked first.
     func metrics(_ request: ServerRequest) async -> ServerResponse {
-        let picture = await picture(for: request)
-        let isPrimary = ServerSummary(picture.snapshot, now: time.now).role == .primary
-        let report = isPrimary ? await writes.newest(.looking) : nil
-        let maintenance = await EtcdReport.readMetrics(scope: picture.snapshot.scope)
-        return .page(200, "text/plain", picture.body(.metrics, at: time.now, writes: report) + maintenance)
+        let rendered = await renderedStatus(for: request)
+        let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
+        let report = isPrimary ? await writes.newest(.readOnlyCheck) : nil
+        let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
+        return .page(200, "text/plain", rendered.body(.metrics, at: time.now, writes: report) + maintenance)
     }
 
     func why(_ request: ServerRequest) async -> ServerResponse {
         let etcd = await EtcdReport.read(scope: status.current.scope, by: status.current.name, time: time)
         let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime, etcd: etcd)
-        guard request.wantsText else { return .json(200, .object(page.json)) }
+        guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
     }
 
-    func tryWriting(_ request: ServerRequest) async -> ServerResponse {
+    func probeWrites(_ request: ServerRequest) async -> ServerResponse {
         guard let report = await writes.newest() else {
             return .json(503, ["writes": "not_primary", "at": .string(time.wallTime.iso8601())])
         }
         return .json(report.outcome == .written ? 200 : 503, .object(report.json))
     }
 
-    func heardLeader(_ request: ServerRequest) async -> ServerResponse {
-        .json(200, ["hears": JSON(await backend.heardLeader()?.text)])
+    func heartbeatLeader(_ request: ServerRequest) async -> ServerResponse {
+        .json(200, ["hears": JSON(await backend.reachableLeader()?.text)])
     }
 
     /// `GET /setting?name=work_mem`: a setting's value and where it comes from.
@@ -79,29 +79,29 @@ extension APIHandler {
         request.path.hasSuffix("/events") ? .events(await dashboard.events()) : Dashboard.page
     }
 
-    func clusterPage(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    func clusterPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let cluster = try await readCluster()
-        let page = ClusterPage(cluster: cluster, settings: settings(of: cluster))
+        let page = ClusterOverview(cluster: cluster, settings: settings(of: cluster))
         return .json(200, .object(page.json(scope: status.current.scope)))
     }
 
-    func history(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
-        .json(200, try await freshOrLast().history?.json ?? [])
+    func history(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        .json(200, try await currentOrCachedCluster().history?.json ?? [])
     }
 
-    func configuration(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
-        guard let stored = try await freshOrLast().configuration else { throw .page(502) }
+    func configuration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        guard let stored = try await currentOrCachedCluster().configuration else { throw .errorPage(502) }
         return .json(200, .object(stored.values))
     }
 
-    func failsafeMembers(_ request: ServerRequest) throws(NotAnswered) -> ServerResponse {
-        guard let members = status.current.failsafeMembers else { throw .page(502) }
+    func failsafeMembers(_ request: ServerRequest) throws(APIError) -> ServerResponse {
+        guard let members = status.current.failsafeMembers else { throw .errorPage(502) }
         return .json(200, .object(FailsafeMap.json(members)))
     }
 
     /// Returns the current cluster state, or the last one read if the DCS is unreachable (API-062, API-063).
-    private func freshOrLast() async throws(NotAnswered) -> Cluster {
-        do throws(NotAnswered) { return try await readCluster() } catch {
+    private func currentOrCachedCluster() async throws(APIError) -> Cluster {
+        do throws(APIError) { return try await readCluster() } catch {
             if let last = status.current.cluster { return last }
             throw error
         }
@@ -110,7 +110,7 @@ extension APIHandler {
 
 extension ServerRequest {
     /// Whether the request has the `text` parameter or accepts plain text.
-    fileprivate var wantsText: Bool {
+    fileprivate var prefersPlainText: Bool {
         query.contains { $0.name == "text" } || queryFlags.contains("text")
             || header("accept")?.hasPrefix("text/plain") == true
     }

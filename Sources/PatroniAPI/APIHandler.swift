@@ -15,9 +15,9 @@ final class APIHandler: RequestHandler {
     let backend: any APIBackend
     let time: any TimeSource
     let log: Logger
-    let writes: WriteReports
+    let writes: WriteProbeCache
     let dashboard: Dashboard
-    private let fresh: FreshStatus
+    private let liveStatus: LiveStatusCache
     private let access: Mutex<AccessControl>
 
     init(
@@ -27,9 +27,9 @@ final class APIHandler: RequestHandler {
         self.backend = backend
         self.log = log
         self.time = time
-        fresh = FreshStatus(status, backend, time: time)
-        writes = WriteReports(backend, time: time)
-        dashboard = Dashboard(status, fresh, writes, backend, time: time)
+        liveStatus = LiveStatusCache(status, backend, time: time)
+        writes = WriteProbeCache(backend, time: time)
+        dashboard = Dashboard(status, liveStatus, writes, backend, time: time)
         access = Mutex(AccessControl(settings, time: time))
     }
 
@@ -39,17 +39,17 @@ final class APIHandler: RequestHandler {
     }
 
     /// Responds from memory if the cached status is recent enough. Returns nil if the request needs asynchronous work.
-    func answer(_ request: ServerRequest) -> ServerResponse? {
+    func immediateResponse(to request: ServerRequest) -> ServerResponse? {
         guard let route = Route.find(request.method, request.path) else {
             return .errorPage(501, message: "Unsupported method ('\(request.method)')")
         }
         guard route.access == .anybody, request.header(PeerIdentity.header) == nil else { return nil }
-        switch route.answer {
-        case .atOnce(let answer): return request.cut(answer(self)(request))
+        switch route.handler {
+        case .immediate(let answer): return request.trimmed(answer(self)(request))
         case .status(let answer):
-            guard !request.isFromMember, let picture = fresh.atOnce(at: time.now) else { return nil }
-            return request.cut(answer(self)(request, picture))
-        case .later: return nil
+            guard !request.isFromMember, let picture = liveStatus.cachedStatus(at: time.now) else { return nil }
+            return request.trimmed(answer(self)(request, picture))
+        case .asynchronous: return nil
         }
     }
 
@@ -66,50 +66,50 @@ final class APIHandler: RequestHandler {
 
     private func route(_ request: ServerRequest) async -> ServerResponse {
         guard let route = Route.find(request.method, request.path) else { return .errorPage(501) }
-        do throws(NotAnswered) { return request.cut(try await answer(route, request)) } catch {
+        do throws(APIError) { return request.trimmed(try await dispatch(route, request)) } catch {
             switch error {
-            case .page(let status): return request.cut(.errorPage(status))
-            case .store(let failure):
+            case .errorPage(let status): return request.trimmed(.errorPage(status))
+            case .dcs(let failure):
                 // Patroni closes the connection without a response here (API-021). An error status is more useful to
                 // the client.
                 log.warning("REST API: \(request.method) \(request.path) failed: \(failure)")
-                return request.cut(.text(503, "the distributed configuration store can't be reached: \(failure)"))
+                return request.trimmed(.text(503, "the distributed configuration store can't be reached: \(failure)"))
             }
         }
     }
 
-    private func answer(_ route: Route, _ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
+    private func dispatch(_ route: Route, _ request: ServerRequest) async throws(APIError) -> ServerResponse {
         if let refusal = await refusal(request, route.access) { return refusal }
-        switch route.answer {
-        case .atOnce(let answer): return answer(self)(request)
-        case .status(let answer): return answer(self)(request, await picture(for: request))
-        case .later(let answer): return try await answer(self)(request)
+        switch route.handler {
+        case .immediate(let answer): return answer(self)(request)
+        case .status(let answer): return answer(self)(request, await renderedStatus(for: request))
+        case .asynchronous(let answer): return try await answer(self)(request)
         }
     }
 
-    private func refusal(_ request: ServerRequest, _ who: Route.Access) async -> ServerResponse? {
-        if who == .anybody { return nil }
+    private func refusal(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse? {
+        if requiredAccess == .anybody { return nil }
         let access = access.withLock { $0 }
         let picture = status.current
         return await access.refusal(
-            request, members: (picture.cluster?.members ?? []) + picture.neighbours, countsMembers: who == .operators)
+            request, members: (picture.cluster?.members ?? []) + picture.otherGroupMembers, countsMembers: requiredAccess == .operators)
     }
 
     /// Returns this member's status, querying PostgreSQL if necessary. Leadership depends on the lease and not on
     /// PostgreSQL, so leader checks wait only half a second for a hanging server. That is enough for a new connection
     /// on a busy host, and shorter than the timeout of health probes.
-    func picture(for request: ServerRequest) async -> StatusPicture {
-        let patience: Duration = HealthCheck.asksWhoLeads(request.path) ? .milliseconds(500) : .milliseconds(2500)
+    func renderedStatus(for request: ServerRequest) async -> RenderedStatus {
+        let timeout: Duration = HealthCheck.isLeaderCheck(request.path) ? .milliseconds(500) : .milliseconds(2500)
         // Members compare LSNs before a promotion, so the response must include all WAL acknowledged so far.
-        let since = request.isFromMember ? time.now : time.now - FreshStatus.lifetime
-        return await fresh.picture(since: since, patience: patience)
+        let since = request.isFromMember ? time.now : time.now - LiveStatusCache.lifetime
+        return await liveStatus.status(since: since, timeout: timeout)
     }
 
     /// Whether administrative requests require a password or a client certificate.
-    var knowsClients: Bool { access.withLock { $0.knowsClients } }
+    var authenticatesClients: Bool { access.withLock { $0.authenticatesClients } }
 
-    func readCluster() async throws(NotAnswered) -> Cluster {
-        do throws(StoreFailure) { return try await backend.readCluster() } catch { throw .store(error) }
+    func readCluster() async throws(APIError) -> Cluster {
+        do throws(DCSError) { return try await backend.readCluster() } catch { throw .dcs(error) }
     }
 
     /// Returns the settings of `cluster`, or the ones currently in effect if its dynamic configuration is unusable.
@@ -119,9 +119,9 @@ final class APIHandler: RequestHandler {
 }
 
 /// The reason why a request failed: an HTTP error, or an unreachable DCS.
-enum NotAnswered: Error {
-    case page(Int)
-    case store(StoreFailure)
+enum APIError: Error {
+    case errorPage(Int)
+    case dcs(DCSError)
 }
 
 extension ServerRequest {
@@ -130,7 +130,7 @@ extension ServerRequest {
     fileprivate var isFromMember: Bool { header("user-agent")?.hasPrefix("Patroni/") == true }
 
     /// Reduces the response to its status if the request method requires no body.
-    fileprivate func cut(_ response: ServerResponse) -> ServerResponse {
-        Route.wantsStatusOnly(method) ? .bareStatus(response.status) : response
+    fileprivate func trimmed(_ response: ServerResponse) -> ServerResponse {
+        Route.isStatusOnly(method) ? .bareStatus(response.status) : response
     }
 }

@@ -33,11 +33,11 @@ package final class APIServer: StatusService {
         options.serverToken = serverToken(settings.serverTokens)
         options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHeadersTLS)
         try await server.apply(options)
-        for complaint in AccessControl.complaints(settings.allowlist) { log.error("\(complaint)") }
+        for complaint in AccessControl.allowlistErrors(settings.allowlist) { log.error("\(complaint)") }
         handler.use(settings)
     }
 
-    package func follow(_ settings: RestAPISettings) async -> String? {
+    package func reconfigure(_ settings: RestAPISettings) async -> String? {
         do throws(ServerFailure) { try await apply(settings) } catch { return "\(error)" }
         return nil
     }

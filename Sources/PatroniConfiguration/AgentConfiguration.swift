@@ -17,9 +17,9 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var postgres: PostgresSettings
     /// If nil, this member never bootstraps a cluster (CFG-122).
     package var bootstrap: BootstrapSettings?
-    package var store: StoreSettings
+    package var dcs: DCSSettings
     /// The DCS sections that are configured but not in use. They might have held the cluster's keys earlier.
-    package var otherStores: [StoreSettings] = []
+    package var otherStores: [DCSSettings] = []
     package var log = LogSettings()
     package var flightRecord: FlightRecordSettings
     package var fencer = FencerMode.automatic
@@ -32,13 +32,13 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var cluster: ClusterID { ClusterID(namespace: namespace, scope: scope, group: citus?.group) }
 
     package init(
-        scope: String, name: MemberName, restAPI: RestAPISettings, postgres: PostgresSettings, store: StoreSettings
+        scope: String, name: MemberName, restAPI: RestAPISettings, postgres: PostgresSettings, dcs: DCSSettings
     ) {
         self.scope = scope
         self.name = name
         self.restAPI = restAPI
         self.postgres = postgres
-        self.store = store
+        self.dcs = dcs
         flightRecord = FlightRecordSettings(path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.suffix))
     }
 }
@@ -143,7 +143,7 @@ package struct ServerTLSSettings: Sendable, Equatable {
     package enum ClientVerification: String, Sendable, Equatable { case none, optional, required }
 
     package var identity: TLSIdentity
-    package var clientAuthorities: FilePath?
+    package var clientCAFile: FilePath?
     package var verifyClient = ClientVerification.none
     package var ciphers: String?
 
@@ -153,10 +153,10 @@ package struct ServerTLSSettings: Sendable, Equatable {
 /// The agent's TLS client settings, for the REST APIs of other members and for the DCS.
 package struct ClientTLSSettings: Sendable, Equatable {
     /// The path of the CA bundle, or nil for the system bundle.
-    package var authorities: FilePath?
+    package var caFile: FilePath?
     package var identity: TLSIdentity?
     /// An inline CA bundle, from a kubeconfig's `certificate-authority-data`. It takes precedence over the file.
-    package var authoritiesText: [UInt8]?
+    package var caData: [UInt8]?
     /// An inline client certificate and key in PEM format.
     package var identityText: TLSIdentityText?
     /// If false, any server certificate is accepted (`ctl.insecure`, CFG-083; API-205).
@@ -189,7 +189,7 @@ package struct PostgresSettings: Sendable, Equatable {
     /// If empty, binaries are looked up in PATH.
     package var binDirectory: FilePath = ""
     /// Custom binary names, such as `pg_ctl15` for `pg_ctl`.
-    package var programNames: [String: String] = [:]
+    package var binaryNames: [String: String] = [:]
     /// The password file. The default is `~/pgpass`.
     package var passfile: FilePath
     package var database = "postgres"
@@ -287,7 +287,7 @@ package struct ToolOption: Sendable, Hashable {
 }
 
 /// The DCS type and its connection settings.
-package enum StoreSettings: Sendable, Equatable {
+package enum DCSSettings: Sendable, Equatable {
     case consul(ConsulSettings)
     /// etcd's old API, v2.
     case etcd(Etcd3Settings)

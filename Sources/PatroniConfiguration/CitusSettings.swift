@@ -19,8 +19,8 @@ package struct CitusSettings: Sendable, Hashable {
 
 extension CitusSettings {
     /// Fails unless both the group and the database are set (CFG-024).
-    init?(_ reader: TreeReader) {
-        guard let group = reader.whole("citus.group"), let database = reader.nonEmpty("citus.database") else {
+    init?(_ reader: SettingsReader) {
+        guard let group = reader.integer("citus.group"), let database = reader.nonEmpty("citus.database") else {
             return nil
         }
         self.init(group: group, database: database)

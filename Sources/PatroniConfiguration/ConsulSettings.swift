@@ -30,8 +30,8 @@ package struct ConsulSettings: Sendable, Equatable {
 }
 
 extension ConsulSettings {
-    init(_ reader: TreeReader) throws(ConfigurationError) {
-        self.init(endpoint: Endpoint(host: "127.0.0.1", port: reader.whole("consul.port") ?? 8500))
+    init(_ reader: SettingsReader) throws(ConfigurationError) {
+        self.init(endpoint: Endpoint(host: "127.0.0.1", port: reader.integer("consul.port") ?? 8500))
         usesTLS = reader.text("consul.scheme")?.lowercased() == "https"
         if let text = reader.nonEmpty("consul.url") {
             try read(url: text)
@@ -45,9 +45,9 @@ extension ConsulSettings {
         datacenter = reader.nonEmpty("consul.dc")
         consistency = reader.text("consul.consistency").flatMap { Consistency(rawValue: $0.lowercased()) } ?? .default
         checks = reader.list("consul.checks") ?? []
-        tls.authorities = reader.path("consul.cacert")
+        tls.caFile = reader.path("consul.cacert")
         // A configured CA implies verification of the server certificate (CFG-149).
-        tls.verifiesServer = reader.flag("consul.verify") || tls.authorities != nil
+        tls.verifiesServer = reader.flag("consul.verify") || tls.caFile != nil
         tls.identity = reader.identity("consul.cert", key: "consul.key")
         registersService = reader.flag("consul.register_service")
         serviceTags = reader.list("consul.service_tags") ?? []

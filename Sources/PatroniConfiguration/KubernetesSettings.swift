@@ -37,7 +37,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var ports = [Port()]
     package var bypassesService = false
     /// The path of the CA bundle, or nil for that of the service account.
-    package var authorities: FilePath?
+    package var caFile: FilePath?
     package var retriableStatuses: Set<Int> = [500, 503, 504]
 
     package init(labels: [KubernetesLabel]) { self.labels = labels }
@@ -55,9 +55,9 @@ package struct KubernetesLabel: Sendable, Hashable {
 }
 
 extension KubernetesSettings {
-    init(_ reader: TreeReader) throws(ConfigurationError) {
+    init(_ reader: SettingsReader) throws(ConfigurationError) {
         func labels(_ path: String) -> [KubernetesLabel] {
-            reader.texts(in: path).map { KubernetesLabel($0.name, $0.value) }
+            reader.stringPairs(in: path).map { KubernetesLabel($0.name, $0.value) }
         }
         self.init(labels: labels("kubernetes.labels"))
         if self.labels.isEmpty {
@@ -79,7 +79,7 @@ extension KubernetesSettings {
         olderLock = text("migrate_lock_from").flatMap { OlderLock(rawValue: $0.lowercased()) }
         podIP = text("pod_ip")
         bypassesService = reader.flag("kubernetes.bypass_api_service")
-        authorities = text("cacert").map { FilePath($0) }
+        caFile = text("cacert").map { FilePath($0) }
         for code in reader.list("kubernetes.retriable_http_codes") ?? [] {
             guard let number = Int(code) else {
                 throw ConfigurationError(
@@ -91,19 +91,19 @@ extension KubernetesSettings {
     }
 
     private static func ports(_ value: JSON) throws(ConfigurationError) -> [Port] {
-        let wanted = "kubernetes.ports: expected a list of {name: …, port: …}, the port from 1 to 65535"
-        guard let list = value.array else { throw ConfigurationError(wanted) }
+        let message = "kubernetes.ports: expected a list of {name: …, port: …}, the port from 1 to 65535"
+        guard let list = value.array else { throw ConfigurationError(message) }
         var ports: [Port] = []
         for item in list {
-            guard let table = item.object, let number = SettingNumber.whole(table["port"] ?? 5432),
+            guard let table = item.object, let number = SettingNumber.integer(table["port"] ?? 5432),
                 (1...65535).contains(number)
-            else { throw ConfigurationError(wanted) }
+            else { throw ConfigurationError(message) }
             func text(_ key: String) -> String? {
                 table[key].flatMap { $0.isNull || $0.pythonText.isEmpty ? nil : $0.pythonText }
             }
             ports.append(Port(name: text("name"), port: Int(number), protocolName: text("protocol")))
         }
-        if ports.isEmpty { throw ConfigurationError(wanted) }
+        if ports.isEmpty { throw ConfigurationError(message) }
         return ports
     }
 }

@@ -13,7 +13,7 @@ package struct NotificationSettings: Sendable, Equatable {
         self.command = command
     }
 
-    init(_ reader: TreeReader) {
+    init(_ reader: SettingsReader) {
         self.init(url: reader.nonEmpty("notifications.url"), command: reader.nonEmpty("notifications.command"))
     }
 }

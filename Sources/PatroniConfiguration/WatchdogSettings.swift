@@ -27,7 +27,7 @@ package struct WatchdogSettings: Sendable, Equatable {
 
     package init() {}
 
-    init(_ reader: TreeReader) {
+    init(_ reader: SettingsReader) {
         let word = reader.text("watchdog.mode") ?? ""
         // YAML reads `off` as a boolean.
         switch word.lowercased() {
@@ -37,7 +37,7 @@ package struct WatchdogSettings: Sendable, Equatable {
         default: (mode, unknownMode) = (.off, word)
         }
         device = reader.path("watchdog.device") ?? device
-        let margin = reader.whole("watchdog.safety_margin") ?? 5
+        let margin = reader.integer("watchdog.safety_margin") ?? 5
         safetyMargin = margin < 0 ? nil : margin
         switch reader.text("watchdog.driver") {
         case "default", "", nil: driver = .linux
@@ -47,7 +47,7 @@ package struct WatchdogSettings: Sendable, Equatable {
     }
 
     /// A warning about a setting that has no effect, if there is one.
-    package var complaint: String? {
+    package var warning: String? {
         if let unknownMode {
             return "watchdog.mode is '\(unknownMode)', allowed are off, automatic and required: no watchdog is used"
         }

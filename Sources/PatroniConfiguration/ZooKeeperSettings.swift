@@ -15,15 +15,15 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     /// An ACL entry that is set on every node that the agent creates.
     package struct Grant: Sendable, Hashable {
         /// ZooKeeper's permission bits: read 1, write 2, create 4, delete 8, admin 16.
-        package var rights: Int32
+        package var permissions: Int32
         package var scheme: String
         package var name: String
 
-        package static let everybody = Grant(rights: 31, scheme: "world", name: "anyone")
+        package static let everybody = Grant(permissions: 31, scheme: "world", name: "anyone")
 
     }
 
-    package struct Login: Sendable, Hashable {
+    package struct AuthData: Sendable, Hashable {
         package var scheme: String
         package var secret: String
 
@@ -35,7 +35,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     package var usesTLS = false
     package var tls = ClientTLSSettings()
     package var grants = [Grant.everybody]
-    package var logins: [Login] = []
+    package var authData: [AuthData] = []
 
     package init(servers: Servers) { self.servers = servers }
 }
@@ -49,13 +49,13 @@ package struct ExhibitorSettings: Sendable, Equatable {
 
 extension ZooKeeperSettings {
     /// `section` is `zookeeper` or `exhibitor`. The latter accepts the same settings in addition to its own.
-    init(_ reader: TreeReader, _ section: String) throws(ConfigurationError) {
+    init(_ reader: SettingsReader, _ section: String) throws(ConfigurationError) {
         if section == "exhibitor" {
             let hosts = reader.list("exhibitor.hosts") ?? []
-            guard !hosts.isEmpty, let port = reader.whole("exhibitor.port") else {
+            guard !hosts.isEmpty, let port = reader.integer("exhibitor.port") else {
                 throw ConfigurationError("exhibitor: expected hosts and port, where Exhibitor's REST API is")
             }
-            let interval = Duration.seconds(reader.whole("exhibitor.poll_interval") ?? 300)
+            let interval = Duration.seconds(reader.integer("exhibitor.poll_interval") ?? 300)
             self.init(servers: .exhibitor(ExhibitorSettings(hosts: hosts, port: port, pollInterval: interval)))
         } else {
             let (endpoints, root) = try Self.endpoints(reader.list("zookeeper.hosts") ?? [])
@@ -66,7 +66,7 @@ extension ZooKeeperSettings {
         tls = Self.tls(reader, section)
         let table = reader.table("\(section).set_acls")
         if !table.pairs.isEmpty { grants = try table.pairs.map(Self.grant) }
-        logins = reader.texts(in: "\(section).auth_data").map { Login(scheme: $0.name, secret: $0.value) }
+        authData = reader.stringPairs(in: "\(section).auth_data").map { AuthData(scheme: $0.name, secret: $0.value) }
     }
 
     /// Parses `a:2181,b:2181/root`. The root after the last host applies to all hosts.
@@ -89,9 +89,9 @@ extension ZooKeeperSettings {
         return (endpoints, root.isEmpty ? "" : "/" + root)
     }
 
-    private static func tls(_ reader: TreeReader, _ section: String) -> ClientTLSSettings {
+    private static func tls(_ reader: SettingsReader, _ section: String) -> ClientTLSSettings {
         var tls = ClientTLSSettings()
-        tls.authorities = reader.path("\(section).cacert")
+        tls.caFile = reader.path("\(section).cacert")
         tls.verifiesServer = reader.flag("\(section).verify")
         // Patroni verifies the certificate's issuer but not its host name.
         tls.verifiesHostname = false
@@ -100,7 +100,7 @@ extension ZooKeeperSettings {
         return tls
     }
 
-    private static let rights: [String: Int32] = [
+    private static let permissionBits: [String: Int32] = [
         "READ": 1, "WRITE": 2, "CREATE": 4, "DELETE": 8, "ADMIN": 16, "ALL": 31,
     ]
     private static let schemes = ["x509", "digest", "sasl", "ip", "world", "auth"]
@@ -109,8 +109,8 @@ extension ZooKeeperSettings {
     /// [READ]` to a client that authenticates with that digest.
     private static func grant(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> Grant {
         var rights: Int32 = 0
-        for word in Setting.texts(pair.value) ?? [] {
-            guard let right = Self.rights[word.uppercased()] else {
+        for word in Setting.strings(pair.value) ?? [] {
+            guard let right = Self.permissionBits[word.uppercased()] else {
                 throw ConfigurationError(
                     "set_acls: '\(word)' is no right on ZooKeeper, expected CREATE, READ, WRITE, DELETE, ADMIN or ALL")
             }
@@ -118,8 +118,8 @@ extension ZooKeeperSettings {
         }
         let parts = pair.key.split(separator: ":", maxSplits: 1)
         if parts.count == 2, schemes.contains(String(parts[0])) {
-            return Grant(rights: rights, scheme: String(parts[0]), name: String(parts[1]))
+            return Grant(permissions: rights, scheme: String(parts[0]), name: String(parts[1]))
         }
-        return Grant(rights: rights, scheme: "x509", name: pair.key)
+        return Grant(permissions: rights, scheme: "x509", name: pair.key)
     }
 }

@@ -11,7 +11,7 @@ import SystemPackage
 package enum ControlProgram {
     /// Whether the binary was invoked as `patronictl`, optionally with a version suffix. Packages install it as a link
     /// to `patroni`, because both share most of their code.
-    package static func isMeant(by path: String?) -> Bool {
+    package static func isInvoked(as path: String?) -> Bool {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
@@ -43,7 +43,7 @@ package enum ControlProgram {
         case .command(let parsed): command = parsed
         case .done(let code): return code
         }
-        if let answer = command.answerAlone {
+        if let answer = command.standaloneOutput {
             terminal.echo(answer)
             return 0
         }
@@ -58,7 +58,7 @@ package enum ControlProgram {
             return 0
         } catch {
             if bootstrapsLog { LogSystem.flush(within: .seconds(1)) }
-            if let message = error.message { terminal.complain(message) }
+            if let message = error.message { terminal.printError(message) }
             return error.exitCode(failure: command.failureCode)
         }
     }
@@ -75,7 +75,7 @@ package enum ControlProgram {
             // No command was given, or `--help` was requested.
             var other = parsed
             if parsed is Patronictl {
-                terminal.complain(Patronictl.helpMessage())
+                terminal.printError(Patronictl.helpMessage())
                 return .done(2)
             }
             try other.run()
@@ -83,7 +83,7 @@ package enum ControlProgram {
         } catch {
             let text = Patronictl.fullMessage(for: error)
             guard Patronictl.exitCode(for: error) == .success else {
-                terminal.complain(text)
+                terminal.printError(text)
                 return .done(2)
             }
             terminal.echo(text)
@@ -116,13 +116,13 @@ package enum ControlProgram {
         var local = try load(path, environment)
         let hasOwnConfiguration =
             FileReading.exists(FilePath(path)) || url != nil || environment["PATRONI_CONFIGURATION"]?.isEmpty == false
-            || StoreSettings.isConfigured(in: local.values)
-        if !hasOwnConfiguration, try holdsConfiguration(systemDirectory) {
+            || DCSSettings.isConfigured(in: local.values)
+        if !hasOwnConfiguration, try containsConfiguration(systemDirectory) {
             local = try load(systemDirectory.string, environment)
         }
         for warning in local.warnings { logger.warning("\(warning)") }
         var tree = local.values
-        if let url { tree = try StoreAddress.apply(url, to: tree) }
+        if let url { tree = try DCSAddress.apply(url, to: tree) }
         do throws(ConfigurationError) {
             return try ControlConfiguration(local: tree, insecure: options.insecure)
         } catch { throw .failed(error.description) }
@@ -131,12 +131,12 @@ package enum ControlProgram {
     private static func load(_ path: String, _ environment: [String: String]) throws(ControlError) -> LocalConfiguration
     {
         do throws(ConfigurationError) {
-            return try ConfigurationLoader(path: path, environment: environment).load(allowsNothing: true)
+            return try ConfigurationLoader(path: path, environment: environment).load(allowsEmpty: true)
         } catch { throw .failed(error.description) }
     }
 
     /// Whether the directory exists and contains a YAML file. Throws if this user cannot read it.
-    private static func holdsConfiguration(_ directory: FilePath) throws(ControlError) -> Bool {
+    private static func containsConfiguration(_ directory: FilePath) throws(ControlError) -> Bool {
         guard FileReading.exists(directory) else { return false }
         let names = (try? FileReading.names(in: directory))?.filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
         guard let names, names.allSatisfy({ access(directory.appending($0).string, R_OK) == 0 }) else {
@@ -149,7 +149,7 @@ package enum ControlProgram {
 
     private static func defaultFile(_ environment: [String: String]) -> FilePath {
         // An empty variable names the root directory.
-        let folder = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? "~") + "/.config"
-        return FilePath(folder.isEmpty ? "/" : folder).appending("patroni/patronictl.yaml")
+        let directory = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? "~") + "/.config"
+        return FilePath(directory.isEmpty ? "/" : directory).appending("patroni/patronictl.yaml")
     }
 }

@@ -63,19 +63,19 @@ struct MemberSelection {
 
     /// Prompts for confirmation before the command acts.
     func confirm(
-        _ members: [Member], at schedule: ScheduledTime? = nil, whatIsPending: Bool = false, _ session: ControlSession
+        _ members: [Member], at schedule: ScheduledTime? = nil, pendingOnly: Bool = false, _ session: ControlSession
     ) async throws(ControlError) {
         if isForced { return }
         let names = members.map(\.name.text).joined(separator: ", ")
         guard let schedule else {
             let question = "Are you sure you want to \(action) members \(names)?"
-            return try await session.terminal.require(question, else: "Aborted \(action)")
+            return try await session.terminal.requireConfirmation(question, else: "Aborted \(action)")
         }
         let question =
-            whatIsPending
+            pendingOnly
             ? "The nodes needing a restart will be identified at the scheduled time, and might be different from the"
                 + " ones showing pending restart right now. Is this fine?"
-            : "Are you sure you want to schedule \(action) of members \(names) at \(schedule.shown)?"
-        try await session.terminal.require(question, else: "Aborted scheduled \(action)")
+            : "Are you sure you want to schedule \(action) of members \(names) at \(schedule.displayText)?"
+        try await session.terminal.requireConfirmation(question, else: "Aborted scheduled \(action)")
     }
 }

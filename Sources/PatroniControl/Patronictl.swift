@@ -34,13 +34,13 @@ protocol ControlCommand: ParsableCommand {
     /// The exit code when the command fails (CTL-012).
     var failureCode: Int32 { get }
     /// The command's complete output if it needs neither a configuration nor a DCS.
-    var answerAlone: String? { get }
+    var standaloneOutput: String? { get }
     func execute(_ session: ControlSession) async throws(ControlError)
 }
 
 extension ControlCommand {
     var failureCode: Int32 { 1 }
-    var answerAlone: String? { nil }
+    var standaloneOutput: String? { nil }
 }
 
 /// The role by which a command selects members (CTL-017, CTL-018).
@@ -59,7 +59,7 @@ struct GroupOption: ParsableArguments {
     var number: Int?
 
     /// Patroni's exact message, including its typo (CTL-033, CTL-049).
-    static let isMissing = "For Citus clusters the --group must me specified"
+    static let missingGroupMessage = "For Citus clusters the --group must me specified"
 }
 
 struct ForceOption: ParsableArguments {

@@ -12,16 +12,16 @@ import PatroniSupport
 extension Etcd3Settings {
     /// Returns the settings with implicit rules applied. Without a CA, servers are not verified (DCS-084). patronictl
     /// reads once and exits, so it does not need the full server list.
-    fileprivate func asMeant(isControl: Bool = false) -> Etcd3Settings {
+    fileprivate func effective(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControl { settings.usesFixedList = true }
-        if tls.authorities == nil { settings.tls.verifiesServer = false }
+        if tls.caFile == nil { settings.tls.verifiesServer = false }
         return settings
     }
 }
 
 /// Creates DCS clients.
-package enum StoreFactory {
+package enum DCSFactory {
     /// The user agent that appears in the servers' logs (DCS-057).
     static let userAgent = "Patroni/\(PatroniVersion.text) Swift"
 
@@ -30,7 +30,7 @@ package enum StoreFactory {
     package static func make(
         configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
-    ) throws(StoreFailure) -> any ConfigurationStore {
+    ) throws(DCSError) -> any DCSClient {
         try open(
             configuration, configuration.cluster, isControl: isControl, time: time, logger: logger,
             environment: environment)
@@ -40,7 +40,7 @@ package enum StoreFactory {
     package static func groups(
         configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
-    ) throws(StoreFailure) -> any GroupStore {
+    ) throws(DCSError) -> any CitusGroupReader {
         var whole = configuration.cluster
         whole.group = nil
         return try open(
@@ -50,33 +50,33 @@ package enum StoreFactory {
     private static func open(
         _ configuration: AgentConfiguration, _ cluster: ClusterID, isControl: Bool, time: any TimeSource,
         logger: Logger, environment: [String: String]
-    ) throws(StoreFailure) -> any ConfigurationStore & GroupStore {
+    ) throws(DCSError) -> any DCSClient & CitusGroupReader {
         let path = ClusterPath(cluster)
         // A member-specific number, so that members do not all start with the same server.
         let seed = configuration.name.text.utf8.reduce(0) { $0 &* 31 &+ Int($1) }
-        func leased(_ server: () throws(HTTPFailure) -> any KeyServer) throws(StoreFailure) -> PathStore {
+        func leased(_ server: () throws(HTTPFailure) -> any KeyServer) throws(DCSError) -> PathDCS {
             do throws(HTTPFailure) {
                 let keys = LeasedKeys(
-                    try server(), timings: StoreTimings(), isControl: isControl, time: time, logger: logger)
-                return PathStore(keys, member: configuration.name)
+                    try server(), timings: DCSTimings(), isControlClient: isControl, time: time, logger: logger)
+                return PathDCS(keys, member: configuration.name)
             } catch {
-                throw StoreFailure(.denied, "\(configuration.store.section): \(error)")
+                throw DCSError(.denied, "\(configuration.dcs.section): \(error)")
             }
         }
-        switch configuration.store {
+        switch configuration.dcs {
         case .embedded(let settings):
             let backend = EmbeddedBackend(
-                path: settings.path, cluster: path, owner: configuration.name.text, isControl: isControl, time: time,
+                path: settings.path, cluster: path, owner: configuration.name.text, isControlClient: isControl, time: time,
                 logger: logger)
-            return PathStore(backend, member: configuration.name)
+            return PathDCS(backend, member: configuration.name)
         case .kubernetes(let settings):
             let access = try KubernetesAccess.find(settings, environment: environment)
             let gateway = try KubernetesGateway(
                 access: access, bypasses: settings.bypassesService && !isControl,
                 retriable: settings.retriableStatuses, seed: seed, time: time, logger: logger)
-            return KubernetesStore(
+            return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
-                namespace: access.namespace(settings), member: configuration.name, isControl: isControl, time: time,
+                namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl, time: time,
                 logger: logger)
         case .consul(let settings):
             return try leased { () throws(HTTPFailure) in
@@ -92,13 +92,13 @@ package enum StoreFactory {
         case .etcd(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try Etcd2Gateway(
-                    settings.asMeant(isControl: isControl), seed: seed, time: time, logger: logger)
+                    settings.effective(isControl: isControl), seed: seed, time: time, logger: logger)
                 return Etcd2Server(gateway, path: path, time: time)
             }
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.asMeant(isControl: isControl), seed: seed, time: time, logger: logger,
+                    settings: settings.effective(isControl: isControl), seed: seed, time: time, logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope))
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
             }
@@ -108,31 +108,31 @@ package enum StoreFactory {
     /// Applies a new password or certificate from `settings`. Servers and paths are unchanged. On failure it returns an
     /// error message and the old credentials stay in use. Changes to the contents of certificate files are detected
     /// without this call.
-    package static func renewLogin(
-        of store: any ConfigurationStore, _ settings: StoreSettings, by deadline: Moment
+    package static func reloadCredentials(
+        of dcs: any DCSClient, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        await renewLogin(of: store as? PathStore, settings, by: deadline)
+        await reloadCredentials(of: dcs as? PathDCS, settings, by: deadline)
     }
 
     /// Reloads the credentials of the client for all Citus groups.
-    package static func renewLogin(
-        of store: any GroupStore, _ settings: StoreSettings, by deadline: Moment
+    package static func reloadCredentials(
+        of dcs: any CitusGroupReader, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        await renewLogin(of: store as? PathStore, settings, by: deadline)
+        await reloadCredentials(of: dcs as? PathDCS, settings, by: deadline)
     }
 
-    private static func renewLogin(
-        of store: PathStore?, _ settings: StoreSettings, by deadline: Moment
+    private static func reloadCredentials(
+        of dcs: PathDCS?, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        guard let keys = store?.backend as? LeasedKeys else { return nil }
+        guard let keys = dcs?.backend as? LeasedKeys else { return nil }
         switch (settings, keys.server) {
         case (.etcd3(let settings), let server as EtcdServer):
-            return await server.gateway.follow(settings.asMeant(), by: deadline)
+            return await server.gateway.reload(settings.effective(), by: deadline)
         case (.etcd(let settings), let server as Etcd2Server):
-            return await server.gateway.follow(settings.asMeant())
+            return await server.gateway.reload(settings.effective())
         case (.consul(let settings), let server as ConsulServer):
-            let problem = await server.gateway.follow(settings)
-            if problem == nil { server.service?.renew() }
+            let problem = await server.gateway.reload(settings)
+            if problem == nil { server.service?.reregister() }
             return problem
         default: return nil
         }

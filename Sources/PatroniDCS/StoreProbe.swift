@@ -8,28 +8,28 @@ import PatroniPlatform
 import PatroniSupport
 
 /// Diagnostic queries that a running agent never makes.
-package enum StoreProbe {
-    package enum Clock: Sendable, Equatable {
+package enum DCSProbe {
+    package enum ClockComparison: Sendable, Equatable {
         /// The local clock minus the server's clock.
         case difference(Duration)
         /// The DCS is on this host.
-        case sameMachine
+        case sameHost
         case unknown
     }
 
     /// Compares the local clock with the `Date` header of a server response.
-    package static func clock(
+    package static func compareClocks(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
-    ) async -> Clock {
-        switch configuration.store {
-        case .embedded: return .sameMachine
+    ) async -> ClockComparison {
+        switch configuration.dcs {
+        case .embedded: return .sameHost
         // ZooKeeper does not report its time.
         case .zookeeper: return .unknown
         case .consul(let settings):
             var tls = settings.tls
             tls.verifiesServer = false
             let url = "\(settings.usesTLS ? "https" : "http")://\(settings.endpoint)/v1/status/leader"
-            return await difference(url, tls: tls, time: time, by: deadline).map(Clock.difference) ?? .unknown
+            return await difference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference) ?? .unknown
         case .etcd(let settings), .etcd3(let settings):
             var tls = settings.tls
             tls.verifiesServer = false
@@ -45,44 +45,44 @@ package enum StoreProbe {
             }
             // An error response also has a `Date` header.
             let found = await difference(access.server.url + "/version", tls: access.tls, time: time, by: deadline)
-            return found.map(Clock.difference) ?? .unknown
+            return found.map(ClockComparison.difference) ?? .unknown
         }
     }
 
     /// The result of checking this member's RBAC permissions.
-    package enum Rights: Sendable {
+    package enum PermissionReport: Sendable {
         /// This DCS type has no permissions to check.
         case none
-        case unknown(StoreFailure)
-        case known(missing: [KubernetesRight], of: [KubernetesRight], account: KubernetesAccount)
+        case unknown(DCSError)
+        case known(missing: [KubernetesPermission], of: [KubernetesPermission], account: KubernetesAccount)
     }
 
     /// Queries the API server for each required permission of the authenticated account.
-    package static func rights(
+    package static func checkPermissions(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment,
         environment: [String: String] = ProcessEnvironment.read()
-    ) async -> Rights {
-        guard case .kubernetes(let settings) = configuration.store else { return .none }
+    ) async -> PermissionReport {
+        guard case .kubernetes(let settings) = configuration.dcs else { return .none }
         let gateway: KubernetesGateway
         let namespace: String
         let account: KubernetesAccount
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             let access = try KubernetesAccess.find(settings, environment: environment)
             namespace = access.namespace(settings)
             account =
-                access.login.text.flatMap(KubernetesAccount.init(token:))
+                access.credentials.bearerToken.flatMap(KubernetesAccount.init(token:))
                 ?? KubernetesAccount(namespace: namespace, name: "default")
             gateway = try KubernetesGateway(
                 access: access, bypasses: false, retriable: settings.retriableStatuses, seed: 0, time: time,
                 logger: .silent)
         } catch { return .unknown(error) }
         defer { Task { await gateway.close() } }
-        let needed = KubernetesRight.needed(settings, cluster: configuration.cluster, namespace: namespace)
-        var missing: [KubernetesRight] = []
+        let needed = KubernetesPermission.needed(settings, cluster: configuration.cluster, namespace: namespace)
+        var missing: [KubernetesPermission] = []
         for right in needed {
-            let call = KubernetesCall(
-                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.review)
-            do throws(StoreFailure) {
+            let call = KubernetesRequest(
+                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.accessReview)
+            do throws(DCSError) {
                 let answer = try await gateway.call(call, by: deadline)
                 if answer.json["status"]?["allowed"]?.bool != true { missing.append(right) }
             } catch { return .unknown(error) }
@@ -96,10 +96,10 @@ package enum StoreProbe {
         guard let transport = try? HTTPTransport(tls: tls, time: time) else { return nil }
         let end = min(deadline, time.now + .seconds(3))
         guard let answer = try? await transport.send(HTTPRequest(.get, url), by: end),
-            let theirs = answer.header("Date").flatMap(WallTime.init(httpDate:))
+            let serverTime = answer.header("Date").flatMap(WallTime.init(httpDate:))
         else { return nil }
         // The header is truncated to whole seconds, so add half a second, the average truncation error.
-        return time.wallTime - (theirs + .milliseconds(500))
+        return time.wallTime - (serverTime + .milliseconds(500))
     }
 }
 
@@ -124,9 +124,9 @@ extension WallTime {
     }
 }
 
-extension KubernetesLogin {
+extension KubernetesCredentials {
     /// The bearer token, if these credentials use one. It can block on reading a small in-memory file.
-    fileprivate var text: String? {
+    fileprivate var bearerToken: String? {
         switch self {
         case .token(let text): text
         case .tokenFile(let path): try? FileReading.text(path)

@@ -2,7 +2,7 @@
 
 extension Duration {
     /// Returns `first` after one failure and doubles the delay after each further failure, up to `longest`.
-    package static func pause(after failures: Int, first: Duration = .milliseconds(100), upTo longest: Duration)
+    package static func backoff(after failures: Int, first: Duration = .milliseconds(100), upTo longest: Duration)
         -> Duration
     {
         min(longest, first * (1 << min(max(0, failures - 1), 16)))
@@ -10,7 +10,7 @@ extension Duration {
 
     /// Returns a delay with a higher cap for requests that are not urgent, so that leaders reconnect first after an
     /// outage.
-    package static func pause(after failures: Int, isUrgent: Bool) -> Duration {
-        pause(after: failures, upTo: .seconds(isUrgent ? 1 : 4))
+    package static func backoff(after failures: Int, isUrgent: Bool) -> Duration {
+        backoff(after: failures, upTo: .seconds(isUrgent ? 1 : 4))
     }
 }

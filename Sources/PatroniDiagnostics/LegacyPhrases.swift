@@ -23,7 +23,7 @@ package enum LegacyPhrases {
 
     package static func isJobInProgress(_ refusal: String) -> Bool { refusal.hasSuffix(" already in progress") }
 
-    static func stepKind(from text: String) -> Story.Line.Kind {
+    static func stepKind(from text: String) -> TransitionReport.Line.Kind {
         text.hasPrefix("an operator asked") ? .operatorRequest : .other
     }
 

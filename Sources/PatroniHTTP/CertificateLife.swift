@@ -11,7 +11,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     /// The setting that names the file.
     package var setting: String
     package var file: FilePath
-    package var isOver: Bool
+    package var isInvalid: Bool
     var reason: String
 
     package var description: String { "\(setting): the certificate in \(file) \(reason)" }
@@ -24,10 +24,10 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
             guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
             // A CA bundle can contain expired certificates that are no longer needed.
             let life =
-                isBundle ? all.map(CertificateLife.init).max { $0.end < $1.end } : all.first.map(CertificateLife.init)
+                isBundle ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
             guard let life, let reason = life.problem(at: now) else { continue }
             found.append(
-                CertificateProblem(setting: setting, file: file, isOver: !life.isGood(at: now), reason: reason))
+                CertificateProblem(setting: setting, file: file, isInvalid: !life.isValid(at: now), reason: reason))
         }
         return found
     }
@@ -35,21 +35,21 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     private static func files(_ local: AgentConfiguration) -> [(setting: String, file: FilePath, isBundle: Bool)] {
         var files: [(String, FilePath?, Bool)] = [
             ("restapi.certfile", local.restAPI.tls?.identity.certificateFile, false),
-            ("restapi.cafile", local.restAPI.tls?.clientAuthorities, true),
+            ("restapi.cafile", local.restAPI.tls?.clientCAFile, true),
             ("ctl.certfile", local.control.tls.identity?.certificateFile, false),
-            ("ctl.cacert", local.control.tls.authorities, true),
+            ("ctl.cacert", local.control.tls.caFile, true),
         ]
-        if let (section, tls) = local.store.client {
+        if let (section, tls) = local.dcs.clientTLS {
             files.append(("\(section).cert", tls.identity?.certificateFile, false))
-            files.append(("\(section).cacert", tls.authorities, true))
+            files.append(("\(section).cacert", tls.caFile, true))
         }
         return files.compactMap { setting, file, isBundle in file.map { (setting, $0, isBundle) } }
     }
 }
 
-extension StoreSettings {
+extension DCSSettings {
     /// The configuration section and the TLS settings of the DCS client, if it uses certificate files.
-    fileprivate var client: (section: String, tls: ClientTLSSettings)? {
+    fileprivate var clientTLS: (section: String, tls: ClientTLSSettings)? {
         switch self {
         case .consul(let settings): ("consul", settings.tls)
         case .etcd(let settings): ("etcd", settings.tls)
@@ -61,7 +61,7 @@ extension StoreSettings {
 }
 
 /// The validity period of a certificate.
-package struct CertificateLife: Sendable, Hashable {
+package struct CertificateValidity: Sendable, Hashable {
     package var start: WallTime
     package var end: WallTime
 
@@ -81,7 +81,7 @@ package struct CertificateLife: Sendable, Hashable {
         end = WallTime(secondsSince1970: Int64(certificate.notValidAfter))
     }
 
-    package func isGood(at now: WallTime) -> Bool { start <= now && now < end }
+    package func isValid(at now: WallTime) -> Bool { start <= now && now < end }
 
     /// Returns a warning, or nil if the certificate is valid and not close to expiry. For a short-lived certificate the
     /// warning starts only in the last fifth of its lifetime, because such certificates are renewed automatically.

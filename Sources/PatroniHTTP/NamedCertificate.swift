@@ -6,11 +6,11 @@ import SystemPackage
 
 /// If etcd verifies client certificates and has authentication enabled, it rejects every v3 HTTP request with such a
 /// certificate, even if the request has valid credentials.
-package enum NamedCertificate {
+package enum EtcdCommonNameCheck {
     /// Returns a warning for startup and `patroni preflight` if such a certificate is configured together with
     /// credentials. This call blocks.
-    package static func warning(_ store: StoreSettings) -> String? {
-        guard case .etcd3(let settings) = store, settings.credentials != nil,
+    package static func warning(_ dcs: DCSSettings) -> String? {
+        guard case .etcd3(let settings) = dcs, settings.credentials != nil,
             let file = settings.tls.identity?.certificateFile,
             let certificate = try? NIOSSLCertificate.fromPEMFile(file.string).first,
             let name = commonName(of: certificate)

@@ -24,12 +24,12 @@ package enum HelperProgram: String, Sendable, CaseIterable {
             var options = LogOptions()
             options.level = "INFO"
             LogSystem.bootstrap(options)
-            let status = await status(of: Array(CommandLine.arguments.dropFirst()))
+            let status = await run(arguments: Array(CommandLine.arguments.dropFirst()))
             exit(status)
         }
     }
 
-    func status(of arguments: [String]) async -> Int32 {
+    func run(arguments: [String]) async -> Int32 {
         // The agent passes `--connstring=` if there is no leader. ArgumentParser requires an empty value to be a
         // separate argument.
         let arguments = arguments.flatMap { word in
@@ -37,9 +37,9 @@ package enum HelperProgram: String, Sendable, CaseIterable {
                 ? [String(word.dropLast()), ""] : [word]
         }
         switch self {
-        case .barman: return await BarmanCommand.status(of: arguments)
-        case .walERestore: return await WALERestoreCommand.status(of: arguments)
-        case .aws: return await AWSCallback.status(of: arguments)
+        case .barman: return await BarmanCommand.parseAndExecute(arguments)
+        case .walERestore: return await WALERestoreCommand.parseAndExecute(arguments)
+        case .aws: return await AWSCallback.run(arguments: arguments)
         }
     }
 }
@@ -47,16 +47,16 @@ package enum HelperProgram: String, Sendable, CaseIterable {
 /// A parsed command line.
 protocol HelperCommand: ParsableCommand {
     /// Runs the command and returns the exit status.
-    func carryOut() async -> Int32
+    func execute() async -> Int32
 }
 
 extension ParsableCommand {
     /// Parses and runs a command line and returns the exit status. Invalid arguments return 2, as in Patroni, and a
     /// missing subcommand returns 255 (TOOL-033).
-    static func status(of arguments: [String]) async -> Int32 {
+    static func parseAndExecute(_ arguments: [String]) async -> Int32 {
         do {
             var parsed = try parseAsRoot(arguments)
-            if let command = parsed as? any HelperCommand { return await command.carryOut() }
+            if let command = parsed as? any HelperCommand { return await command.execute() }
             if parsed is Self {
                 Output.write(helpMessage() + "\n", to: STDOUT_FILENO)
                 return 255
@@ -66,7 +66,7 @@ extension ParsableCommand {
             return 0
         } catch {
             guard exitCode(for: error) == .success else {
-                Output.complain(fullMessage(for: error))
+                Output.printError(fullMessage(for: error))
                 return 2
             }
             Output.write(fullMessage(for: error) + "\n", to: STDOUT_FILENO)

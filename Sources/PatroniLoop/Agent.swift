@@ -21,7 +21,7 @@ package actor Agent {
     private nonisolated let wakeUp = WakeUpSignal()
     private let loop: LoopComponents
 
-    package init(ports: AgentPorts, configuration: ConfigurationKeeper) {
+    package init(ports: AgentPorts, configuration: LayeredConfiguration) {
         self.ports = ports
         loop = LoopComponents(ports: ports, configuration: configuration, wakeUp: wakeUp)
     }
@@ -71,7 +71,7 @@ package actor Agent {
     package func requestReload() { loop.state.requests.requestReload() }
 
     /// Passes later configuration changes on to the REST API, which is created after the agent.
-    package func attach(_ service: any StatusService) { ports.status.use(service) }
+    package func attach(_ service: any StatusService) { ports.status.attach(service) }
 
     /// Periodically logs recovery advice if no member has the cluster's data.
     package func watchForMissingData() { loop.control.missingDataWarning.startChecking() }
@@ -86,7 +86,7 @@ package actor Agent {
     }
 
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
-    var configuration: ConfigurationKeeper { loop.state.config.keeper }
+    var configuration: LayeredConfiguration { loop.state.config.keeper }
     var cluster: Cluster? { loop.state.cluster.current }
     var flightLog: FlightLog { loop.state.flightRecord.flightLog }
 
@@ -125,20 +125,20 @@ package actor Agent {
     /// Returns nil once the failover drill has started, or the reason for the refusal.
     package func startDrill() async -> String? { await loop.control.requestExecutor.startDrill() }
 
-    package func rehearseUpgrade(_ request: UpgradeQuestion) async -> UpgradeReport {
+    package func rehearseUpgrade(_ request: UpgradeRequest) async -> UpgradeReport {
         await loop.operations.upgradeCoordinator.rehearse(request)
     }
 
     // MARK: Requests from other members
 
-    package func handleHeartbeat(from leader: MemberName, version: KeyVersion?) -> HeartbeatAnswer {
+    package func handleHeartbeat(from leader: MemberName, version: KeyVersion?) -> HeartbeatResponse {
         loop.leadership.heartbeats.handleHeartbeat(from: leader, version: version)
     }
 
     /// The leader whose heartbeats this member is receiving. On the leader, it is this member.
     package var responsiveLeader: MemberName? { loop.leadership.heartbeats.responsiveLeader }
 
-    package func handleFailsafe(_ request: FailsafeNotice) -> FailsafeAnswer {
+    package func handleFailsafe(_ request: FailsafeRequest) -> FailsafeConsent {
         loop.leadership.failsafeService.handle(request)
     }
 

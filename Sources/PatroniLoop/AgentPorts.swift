@@ -10,9 +10,9 @@ import PatroniSupport
 /// The program passes real implementations, and tests and the simulator pass their own.
 package struct AgentPorts: Sendable {
     package var time: any TimeSource
-    package var dcs: any ConfigurationStore
+    package var dcs: any DCSClient
     package var server: ManagedServer
-    package var peers: any Peers
+    package var peers: any PeerClient
     package var callbacks: any RoleCallbacks
     package var logger: Logger
     /// Holds the snapshot that health checks read.
@@ -21,20 +21,20 @@ package struct AgentPorts: Sendable {
     /// The rule tables. The simulator breaks single rules to verify that it detects the resulting violations.
     package var rules = Rules.tables
     /// Receives every decision and every change to the lease.
-    package var witness: (any AgentWitness)?
+    package var witness: (any AgentObserver)?
     /// Stores the flight record.
     package var recorder: any FlightRecording = NoFlightRecord()
     /// Stops PostgreSQL when the lease expires, even if the agent has failed.
-    package var leaseGuard: any LeaseGuard = Unguarded()
+    package var leaseGuard: any LeaseGuard = NoLeaseGuard()
     /// Nil unless this member belongs to a Citus cluster.
-    package var citus: CitusPart?
+    package var citus: CitusDependencies?
     /// Distinguishes this process from other agents with the same member name.
     package var instance = AgentInstance(id: "", origin: "", since: WallTime(microseconds: 0))
     /// Delivers notifications to operators.
     package var notifier: any Notifier = NoNotifier()
 
     package init(
-        time: any TimeSource, dcs: any ConfigurationStore, server: ManagedServer, peers: any Peers,
+        time: any TimeSource, dcs: any DCSClient, server: ManagedServer, peers: any PeerClient,
         callbacks: any RoleCallbacks, logger: Logger, status: StatusHolder, host: any AgentHost
     ) {
         self.time = time

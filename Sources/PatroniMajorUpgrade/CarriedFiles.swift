@@ -6,7 +6,7 @@ import PatroniPlatform
 import SystemPackage
 
 /// The configuration can refer to any file, so only files that are known to belong to the old server are excluded.
-struct CarriedFiles: Sendable {
+struct AuxiliaryFileCopier: Sendable {
     let old: FilePath
     let new: FilePath
     /// Directories that are re-created empty.
@@ -19,7 +19,7 @@ struct CarriedFiles: Sendable {
     ]
 
     /// The state files of the old server and of the agent.
-    private static let state: Set<String> = [
+    private static let stateFiles: Set<String> = [
         "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "backup_label", "backup_label.old",
         "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
         "recovery.signal", "recovery.conf", "recovery.done", "promote", "logrotate", "pg_upgrade_output.d",
@@ -37,7 +37,7 @@ struct CarriedFiles: Sendable {
     func copy() throws(FileError) {
         for name in Self.generated { try DurableFile.remove(new.appending(name)) }
         for name in try FileReading.names(in: old)
-        where !Self.serverDirectories.contains(name) && !Self.state.contains(name) && !name.hasPrefix(".s.PGSQL.") {
+        where !Self.serverDirectories.contains(name) && !Self.stateFiles.contains(name) && !name.hasPrefix(".s.PGSQL.") {
             try FileTree.remove(new.appending(name))
             try copy(old.appending(name), to: new.appending(name))
         }
@@ -51,7 +51,7 @@ struct CarriedFiles: Sendable {
         }
         guard let owner = try FileOwnership.of(source) else { return }
         // PostgreSQL accepts a private key with group access only if root owns it.
-        let mode = owner.user == Machine.userID ? owner.mode : owner.mode & 0o700
+        let mode = owner.user == SystemInfo.userID ? owner.mode : owner.mode & 0o700
         switch try FileReading.kind(source) {
         case .directory:
             try FileTree.create(target)
@@ -63,7 +63,7 @@ struct CarriedFiles: Sendable {
         case .file:
             if Self.size(of: source) > Self.copyLimit, link(source.string, target.string) == 0 { return }
             do throws(FileError) {
-                try FileCopy.make(target, from: source, first: .max)
+                try FileCopy.create(target, from: source, first: .max)
             } catch  where error.isNotFound && error.path == source {
                 // The file was a temporary file of the running server or the agent and has been removed.
                 return

@@ -2,7 +2,7 @@
 
 import PatroniPostgres
 
-struct ClusterTraits: Sendable, Hashable {
+struct InitdbSettings: Sendable, Hashable {
     var encoding: String
     var collation: String
     var characterType: String

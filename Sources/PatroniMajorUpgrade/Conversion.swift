@@ -9,7 +9,7 @@ import PatroniSupport
 import SystemPackage
 
 /// The cluster to upgrade, and the old and new binaries.
-struct UpgradeSubject: Sendable {
+struct UpgradeContext: Sendable {
     var configuration: MemberConfiguration
     var facts: UpgradeFacts
     var oldPrograms: PostgresPrograms
@@ -23,46 +23,46 @@ struct UpgradeSubject: Sendable {
         in workspace: UpgradeWorkspace, by deadline: Moment
     ) async throws(JobFailure) {
         let data = configuration.layout.data
-        let mode = try await withFiles { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
-        var arguments = facts.traits.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
+        let mode = try await runFileOperation { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
+        var arguments = facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
         if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
-        try await workspace.require(programs.path(.initdb), arguments, with: programs, by: deadline)
+        try await workspace.runChecked(programs.path(.initdb), arguments, with: programs, by: deadline)
     }
 }
 
 /// An empty cluster of the new version that has started once with the member's configuration.
 struct Conversion: Sendable {
-    let subject: UpgradeSubject
+    let subject: UpgradeContext
     /// The member's real layout, or that of a rehearsal.
     let layout: UpgradeLayout
     let server: IsolatedServer
-    let offer: VersionOffer
+    let capabilities: VersionCapabilities
     /// Messages about settings that the new version will not use.
-    let omissions: [String]
+    let omittedSettingWarnings: [String]
     private let timeline: UpgradeTimeline
 
     /// Creates the empty cluster without affecting the old server, which can be running. `lastTimeline` is the highest
     /// timeline recorded in the DCS.
     init(
-        _ subject: UpgradeSubject, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
+        _ subject: UpgradeContext, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
         let (workspace, programs, version) = (layout.workspace, subject.newPrograms, subject.newVersion)
         let configuration = subject.configuration
-        let staged = try await withFiles { () throws(FileError) -> FilePath in
+        let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try workspace.create()
             return layout.staged
         }
         try await subject.initialize(staged, programs: programs, version: version, in: workspace, by: deadline)
         let listing = try await workspace.run(
             programs.path(.postgres), ["--single", "-D", staged.string, "template1"], with: programs,
-            input: VersionOffer.query + "\n", by: deadline)
-        offer = VersionOffer(singleUserOutput: listing.output)
-        if offer.defaults.isEmpty { throw JobFailure("could not start PostgreSQL \(version): \(listing.complaint)") }
+            input: VersionCapabilities.query + "\n", by: deadline)
+        capabilities = VersionCapabilities(singleUserOutput: listing.output)
+        if capabilities.defaults.isEmpty { throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)") }
         timeline = try await UpgradeTimeline(after: lastTimeline, configuration, programs: programs, by: deadline)
-        try await workspace.require(
+        try await workspace.runChecked(
             programs.path(.resetWAL), timeline.resetArguments + [staged.string], with: programs, by: deadline)
         let disabled = try await configuration.copyFiles(to: staged, for: programs, by: deadline)
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             for file in subject.facts.files.map({ configuration.layout.data.pushing(FilePath($0)) })
             where FileReading.exists(file)
                 && !FileReading.exists(configuration.layout.relocating(file, to: staged))
@@ -72,7 +72,7 @@ struct Conversion: Sendable {
         }
         let written = try await configuration.isolatedServer(
             on: staged, programs: programs, version: version, in: workspace, by: deadline)
-        omissions =
+        omittedSettingWarnings =
             disabled.sorted().map { "PostgreSQL \(version) has no setting \"\($0)\": it is commented out" }
             + written.warnings.map { "PostgreSQL \(version): \($0)" }
         (self.subject, self.layout, server) = (subject, layout, written.server)
@@ -86,23 +86,23 @@ struct Conversion: Sendable {
         let old = try await configuration.isolatedServer(
             on: layout.data, programs: subject.oldPrograms, version: facts.version, in: layout.workspace, by: deadline
         ).server
-        let last = try await control(of: old, by: deadline)
-        let output = try await PgUpgrade(old: old, new: server, superuser: facts.traits.superuser).run(by: deadline)
+        let last = try await controlData(of: old, by: deadline)
+        let output = try await PgUpgrade(old: old, new: server, superuser: facts.initdbSettings.superuser).run(by: deadline)
         // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
         try await configuration.copyFiles(to: staged, for: server.programs, by: deadline)
-        let current = try await control(of: server, by: deadline)
+        let current = try await controlData(of: server, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
         else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             try timeline.writeHistory(
                 from: layout.data, leaving: oldTimeline, after: checkpoint, to: staged, version: server.version, facts)
         }
         try await server.run(.configured, by: deadline)
-        let database = try await withFiles { () throws(FileError) -> ConvertedDatabase in
+        let database = try await runFileOperation { () throws(FileError) -> ConvertedDatabase in
             try saveReport(output)
-            let walDirectory = try SeparateWAL(layout).save(since: checkpoint, segmentSize: facts.segmentBytes)
+            let walDirectory = try ExternalWALDirectory(layout).save(since: checkpoint, segmentSize: facts.segmentBytes)
             let database = ConvertedDatabase(
-                identifier: current.systemIdentifier, oldVersion: facts.version, programs: server.programs.binDirectory,
+                identifier: current.systemIdentifier, oldVersion: facts.version, binDirectory: server.programs.binDirectory,
                 retired: layout.retiredPath(version: facts.version), walDirectory: walDirectory, disposal: .tablespaces)
             try database.write(in: layout)
             return database
@@ -113,7 +113,7 @@ struct Conversion: Sendable {
         )
     }
 
-    private func control(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
+    private func controlData(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
         do throws(ControlDataError) {
             return try await ControlDataReader(
                 dataDirectory: server.data, programs: server.programs, time: subject.time

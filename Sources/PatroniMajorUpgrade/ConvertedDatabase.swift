@@ -14,7 +14,7 @@ struct ConvertedDatabase: Sendable, Hashable {
     var identifier: SystemIdentifier
     var oldVersion: Int
     /// The directory of the new binaries.
-    var programs: FilePath
+    var binDirectory: FilePath
     /// The path to which the old data directory is renamed. Earlier releases did not record it.
     var retired: FilePath?
     /// The target of the `pg_wal` symbolic link.
@@ -31,7 +31,7 @@ struct ConvertedDatabase: Sendable, Hashable {
             let version = json["old_version"]?.int, let programs = json["bin_dir"]?.string
         else { return nil }
         return ConvertedDatabase(
-            identifier: identifier, oldVersion: Int(version), programs: FilePath(programs),
+            identifier: identifier, oldVersion: Int(version), binDirectory: FilePath(programs),
             retired: json["retired"]?.string.map { FilePath($0) },
             walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
             disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
@@ -41,7 +41,7 @@ struct ConvertedDatabase: Sendable, Hashable {
     func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
             "identifier": .string(identifier.text), "old_version": .int(Int64(oldVersion)),
-            "bin_dir": .string(programs.string), "retired": .init(retired?.string),
+            "bin_dir": .string(binDirectory.string), "retired": .init(retired?.string),
             "wal_dir": .init(walDirectory?.string),
             "disposal": .init(disposal?.rawValue),
         ]
@@ -51,7 +51,7 @@ struct ConvertedDatabase: Sendable, Hashable {
 
     /// Makes the new cluster the data directory and returns the new path of the old one. It can be repeated after an
     /// interruption at any point. `current` is the directory of the binaries in use. This call blocks.
-    func exchange(in layout: UpgradeLayout, programs current: FilePath) throws(FileError) -> FilePath {
+    func swapIntoPlace(in layout: UpgradeLayout, programs current: FilePath) throws(FileError) -> FilePath {
         var old = retired ?? layout.sibling("-old-\(oldVersion)")
         let staged = layout.staged
         if FileReading.exists(staged) {
@@ -59,9 +59,9 @@ struct ConvertedDatabase: Sendable, Hashable {
                 if FileReading.exists(old) { old = layout.retiredPath(version: oldVersion) }
                 try DurableFile.move(layout.data, to: old)
             }
-            if let walDirectory { try SeparateWAL(layout).handOver(walDirectory, retired: old) }
-            if current != programs {
-                try ProgramsNote.write(programs, insteadOf: current, for: layout.configured)
+            if let walDirectory { try ExternalWALDirectory(layout).handOver(walDirectory, retired: old) }
+            if current != binDirectory {
+                try BinDirectoryOverride.write(binDirectory, insteadOf: current, for: layout.configured)
             }
             try RetiredData.record(disposal.map { RetiredData(path: old, disposal: $0) }, in: layout)
             try DurableFile.move(staged, to: layout.data)
@@ -75,7 +75,7 @@ struct ConvertedDatabase: Sendable, Hashable {
 extension UpgradeLayout {
     /// Terminates the upgrade's processes, makes the old cluster startable again and removes the new one. This is
     /// idempotent.
-    func withdraw(time: any TimeSource) async throws(JobFailure) {
+    func rollBack(time: any TimeSource) async throws(JobFailure) {
         // Cleanup must complete even if the job was cancelled. It runs as a child job, because waits return immediately
         // in a cancelled task.
         try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.finish()
@@ -85,7 +85,7 @@ extension UpgradeLayout {
         let (staged, isPresent) = await offPool { (self.staged, FileReading.exists(workspace.path)) }
         guard isPresent else { return }
         try await workspace.terminateProcesses(on: [data, staged], time: time)
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             let marker = ConvertedDatabase.marker(self)
             if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(data) {
                 throw FileError("return to the old cluster in", data, .notFound)
@@ -101,7 +101,7 @@ extension UpgradeLayout {
                 throw JobFailure("could not remove \"\(staged)\": \(error)")
             }
         }
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             try FileTree.remove(staged)
             try workspace.remove()
         }

@@ -45,7 +45,7 @@ struct IsolatedServer: Sendable {
         if version < 15 { settings.append(("stats_temp_directory", "pg_stat_tmp")) }
         if version >= 15 { settings.append(("archive_library", "")) }
         if version >= 17 { settings.append(("event_triggers", "off")) }
-        if case .upgradeOnly = access { settings += [("hba_file", UpgradeWorkspace.localAccess), ("ssl", "off")] }
+        if case .upgradeOnly = access { settings += [("hba_file", UpgradeWorkspace.hbaFileName), ("ssl", "off")] }
         return settings.map { "-c \($0.0)='\($0.1)'" }.joined(separator: " ")
     }
 
@@ -55,7 +55,7 @@ struct IsolatedServer: Sendable {
         _ access: Access, by deadline: Moment, _ body: () async throws(JobFailure) -> Void = {}
     ) async throws(JobFailure) {
         let log = workspace.path.appending("server.log")
-        let sockets = try await withFiles { () throws(FileError) -> FilePath in
+        let sockets = try await runFileOperation { () throws(FileError) -> FilePath in
             try DurableFile.remove(log)
             return workspace.socketDirectory
         }
@@ -64,18 +64,18 @@ struct IsolatedServer: Sendable {
         let options =
             "-b -p \(port) \(options(access)) -c listen_addresses='\(host)' -c unix_socket_directories='\(sockets.string)'"
         let (control, common) = (
-            programs.path(.controlCommand), ["--wait", "--timeout=600", "--pgdata=\(data.string)"]
+            programs.path(.pgCtl), ["--wait", "--timeout=600", "--pgdata=\(data.string)"]
         )
         let result = try await workspace.run(
             control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: programs, by: deadline)
         if !result.isSuccess {
-            let end = await offPool { (try? FileReading.end(of: log, atMost: 4096)) ?? [] }
+            let end = await offPool { (try? FileReading.tail(of: log, atMost: 4096)) ?? [] }
             let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.text(String(decoding: $0, as: UTF8.self)) }
             throw JobFailure(
                 "PostgreSQL \(version) does not start with this member's configuration: "
-                    + (lines.isEmpty ? result.complaint : lines.joined(separator: " ")))
+                    + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))
         }
         try await body()
-        try await workspace.require(control, ["stop", "--mode=fast"] + common, with: programs, by: deadline)
+        try await workspace.runChecked(control, ["stop", "--mode=fast"] + common, with: programs, by: deadline)
     }
 }

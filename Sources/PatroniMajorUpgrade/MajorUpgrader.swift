@@ -15,7 +15,7 @@ import SystemPackage
 package final class MajorUpgrader {
     /// The state of one attempt. It is discarded when the attempt is completed or rolled back.
     private struct Attempt {
-        var rehearsed: (request: UpgradeQuestion, settings: PostgresSettings, at: Moment)?
+        var rehearsed: (request: UpgradeRequest, settings: PostgresSettings, at: Moment)?
         var prepared: Conversion?
         var converted: SystemIdentifier?
         /// Why the converted cluster could not be activated or removed.
@@ -60,16 +60,16 @@ package final class MajorUpgrader {
         await offPool { [data = instance.settings.dataDirectory] in UpgradeLayout(dataDirectory: data) }
     }
 
-    private func readSubject(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> UpgradeSubject
+    private func readSubject(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> UpgradeContext
     {
         let facts = try await UpgradeFacts.read(connections.maintenanceParameters, by: deadline, time: time)
         guard facts.version < request.version else {
             throw JobFailure("this member is running PostgreSQL \(facts.version) already")
         }
-        return UpgradeSubject(
+        return UpgradeContext(
             configuration: MemberConfiguration(server: try await instance.server(), layout: await readLayout()),
-            facts: facts, oldPrograms: await instance.programs.located(),
-            newPrograms: try await instance.programs.target(of: request, from: facts.version, by: deadline),
+            facts: facts, oldPrograms: await instance.programs.withResolvedDirectory(),
+            newPrograms: try await instance.programs.targetBinaries(of: request, from: facts.version, by: deadline),
             newVersion: request.version, time: time)
     }
 
@@ -91,7 +91,7 @@ package final class MajorUpgrader {
 
     // MARK: the primary
 
-    package func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
+    package func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
         do throws(JobFailure) { try await beginRehearsal(by: deadline) } catch {
             return UpgradeReport([UpgradeFinding(.obstacle, error.explanation)])
         }
@@ -105,35 +105,35 @@ package final class MajorUpgrader {
         do throws(JobFailure) {
             let subject = try await readSubject(request, by: deadline)
             (report.oldVersion, report.receivers) = (subject.facts.version, subject.facts.receivers)
-            report.programs = subject.newPrograms.binDirectory.string
-            report.note(.fine, "PostgreSQL \(request.version) is in \(subject.newPrograms.binDirectory)")
+            report.binDirectory = subject.newPrograms.binDirectory.string
+            report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newPrograms.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.isPossible {
-                try await Rehearsal(subject: subject, login: connections.maintenanceParameters).run(
+                try await Rehearsal(subject: subject, connectionString: connections.maintenanceParameters).run(
                     &report, by: deadline)
             }
             if report.isPossible, subject.facts.isPrimary {
                 attempt.rehearsed = (request, rehearsedSettings, time.now)
             }
-        } catch { report.note(.obstacle, error.explanation) }
+        } catch { report.addFinding(.obstacle, error.explanation) }
         return report
     }
 
     package func prepareUpgrade(
-        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
         try await beginRehearsal(by: deadline)
         let last = attempt.rehearsed.take()
         defer { isRehearsing = false }
         let subject = try await readSubject(request, by: deadline)
-        try await subject.configuration.layout.withdraw(time: time)
+        try await subject.configuration.layout.rollBack(time: time)
         var report = UpgradeReport()
         try await subject.checkPreconditions(&report, by: deadline)
         let isRehearsed = last.map {
             $0.request == request && $0.settings == instance.settings && time.now - $0.at < Self.rehearsalValidity
         }
         if report.isPossible, isRehearsed != true {
-            try await Rehearsal(subject: subject, login: connections.maintenanceParameters).run(&report, by: deadline)
+            try await Rehearsal(subject: subject, connectionString: connections.maintenanceParameters).run(&report, by: deadline)
         }
         if let obstacle = report.firstObstacle { throw JobFailure(obstacle) }
         attempt.prepared = try await Conversion(
@@ -145,18 +145,18 @@ package final class MajorUpgrader {
         guard conversion.subject.configuration.server.settings == instance.settings else {
             throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
         }
-        if let refusal = Permission.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
         // The agent must not adopt the servers that pg_upgrade starts.
         return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> ConversionResult in
             var result: ConversionResult
             do throws(JobFailure) { result = try await conversion.run(by: deadline).result } catch {
                 // An interrupted pg_upgrade leaves its server running.
-                try? await conversion.layout.withdraw(time: time)
+                try? await conversion.layout.rollBack(time: time)
                 throw error
             }
             attempt.converted = result.identifier
             let subject = conversion.subject
-            result.advice = conversion.omissions + subject.facts.followUps(conversion.offer) + result.advice
+            result.advice = conversion.omittedSettingWarnings + subject.facts.followUps(conversion.capabilities) + result.advice
             if let warning = await subject.registrationWarning() { result.advice.append(warning) }
             result.advice.append(
                 "pg_upgrade's output and scripts are in \"\(conversion.layout.report)\" on \(instance.name)")
@@ -167,9 +167,9 @@ package final class MajorUpgrader {
     package func activateUpgradedCluster() async throws(JobFailure) {
         let (layout, current) = (await readLayout(), instance.programs.binDirectory)
         do throws(JobFailure) {
-            let found = try await withFiles { () throws(FileError) -> (ConvertedDatabase, FilePath)? in
+            let found = try await runFileOperation { () throws(FileError) -> (ConvertedDatabase, FilePath)? in
                 guard let database = ConvertedDatabase.read(in: layout) else { return nil }
-                return (database, try database.exchange(in: layout, programs: current))
+                return (database, try database.swapIntoPlace(in: layout, programs: current))
             }
             endAttempt()
             guard let (database, old) = found else { return }
@@ -191,7 +191,7 @@ package final class MajorUpgrader {
         try await tracker.withDiscoverySuspended(if: !tracker.isRunning) { () async throws(JobFailure) in
             let layout = await readLayout()
             attempt.prepared = nil
-            do throws(JobFailure) { try await layout.withdraw(time: time) } catch {
+            do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
                 attempt.failure = "could not withdraw the upgrade: \(error)"
                 attempt.converted = await offPool { ConvertedDatabase.read(in: layout)?.identifier }
                 throw error
@@ -234,22 +234,22 @@ package final class MajorUpgrader {
         do throws(ProgramError) {
             let result = try await instance.programs.run(
                 instance.programs.path(.vacuum), arguments, environment: environment, by: deadline)
-            if !result.isSuccess { throw ProgramError.notStarted(executable: "vacuumdb", reason: result.complaint) }
+            if !result.isSuccess { throw ProgramError.notStarted(executable: "vacuumdb", reason: result.errorSummary) }
         } catch { throw JobFailure(error.description) }
     }
 
     // MARK: the replicas
 
-    package func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath? {
+    package func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? {
         // The old binaries might have been removed already.
         let current = await instance.programs.majorVersion(by: deadline) ?? 0
         if current >= request.version { return nil }
-        return try await instance.programs.target(of: request, from: current, by: deadline).binDirectory
+        return try await instance.programs.targetBinaries(of: request, from: current, by: deadline).binDirectory
     }
 
     package func useBinaries(in directory: FilePath) async throws(JobFailure) {
         let (data, current) = (instance.settings.dataDirectory, instance.programs.binDirectory)
-        try await withFiles { () throws(FileError) in try ProgramsNote.write(directory, insteadOf: current, for: data) }
+        try await runFileOperation { () throws(FileError) in try BinDirectoryOverride.write(directory, insteadOf: current, for: data) }
         endAttempt()
     }
 
@@ -262,16 +262,16 @@ package final class MajorUpgrader {
         let (server, layout) = (try await instance.server(), await readLayout())
         let replica = ReplicaUpgrade(
             configuration: MemberConfiguration(server: server, layout: layout),
-            newPrograms: try await instance.programs.target(
-                of: plan.question, from: server.version / 10000, by: time.now + .seconds(60)),
+            newPrograms: try await instance.programs.targetBinaries(
+                of: plan.request, from: server.version / 10000, by: time.now + .seconds(60)),
             newVersion: plan.version,
             isStrictlySynchronous: instance.cluster.isSynchronous && instance.cluster.isSynchronousModeStrict,
             logger: log, time: time)
-        try await layout.withdraw(time: time)
+        try await layout.rollBack(time: time)
         let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
-        let (obstacle, shortage, isDelayed) = try await withFiles { () throws(FileError) in
+        let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (
-                layout.obstacles(version: plan.version).first, try ReplicaUpgrade.spaceShortage(in: layout),
+                layout.blockers(version: plan.version).first, try ReplicaUpgrade.spaceShortage(in: layout),
                 replica.configuration.isDelayedReplica
             )
         }
@@ -284,15 +284,15 @@ package final class MajorUpgrader {
         }
         if obstacle != nil { return .needsEmptyDirectory }
         let discardsOldTables = shortage != nil || deletion == .requested
-        if let refusal = Permission.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
             log.warning("deleting the tables of the old cluster before the base backup")
             try await replica.discardOldTables()
         }
         do throws(JobFailure) {
-            try await replica.copy(address, expecting: identifier, keepsOldData: hasUniqueData && !discardsOldTables)
+            try await replica.clone(address, expecting: identifier, keepsOldData: hasUniqueData && !discardsOldTables)
         } catch {
-            try? await layout.withdraw(time: time)
+            try? await layout.rollBack(time: time)
             throw error
         }
         attempt.converted = identifier
@@ -307,10 +307,10 @@ package final class MajorUpgrader {
         var hasCommits = true
         if let last = plan.oldTimeline, let control = try? await instance.controlData.read(by: time.now + .seconds(10))
         {
-            let tail = try await replica.keepUnreplicatedCommits(control, comparedWith: leader, lastTimeline: last)
-            hasCommits = tail.map { $0.loss?.isNothing != true || !$0.problems.isEmpty } ?? false
+            let tail = try await replica.preserveUnreplicatedCommits(control, comparedWith: leader, lastTimeline: last)
+            hasCommits = tail.map { $0.loss?.isEmpty != true || !$0.problems.isEmpty } ?? false
             if let tail { lostWAL.retainIfUnwritten(tail) }
-            if let tail, hasCommits { log.warning("\(tail.sentence); see patronictl lost") }
+            if let tail, hasCommits { log.warning("\(tail.summary); see patronictl lost") }
         } else {
             log.warning("could not determine whether the old data hold unreplicated commits")
         }

@@ -12,7 +12,7 @@ struct MemberConfiguration: Sendable {
     let server: LocalServer
     let layout: UpgradeLayout
 
-    private var parameters: Parameters { ServerParameters.wanted(server) }
+    private var parameters: Parameters { ServerParameters.desired(server) }
 
     /// The file that the agent's `postgresql.conf` includes.
     private var baseFile: FilePath {
@@ -39,16 +39,16 @@ struct MemberConfiguration: Sendable {
     func copyFiles(
         to directory: FilePath, for programs: PostgresPrograms, by deadline: Moment
     ) async throws(JobFailure) -> Set<String> {
-        let files = try await withFiles { () throws(FileError) -> SettingsFiles in
+        let files = try await runFileOperation { () throws(FileError) -> SettingsFiles in
             let logs =
                 ["log", "pg_log", parameters["log_directory"] ?? "log"]
                 + settingsFiles(in: layout.data).values(of: "log_directory")
             let directories = logs.map { layout.relocating(layout.data.pushing(FilePath($0)), to: layout.data) }
-            try CarriedFiles(old: layout.data, new: directory, logDirectories: Set(directories)).copy()
+            try AuxiliaryFileCopier(old: layout.data, new: directory, logDirectories: Set(directories)).copy()
             return settingsFiles(in: directory)
         }
         let unknown = try await programs.unknownSettings(among: files.names, by: deadline)
-        return try await withFiles { () throws(FileError) in try files.disable(unknown, below: directory) }
+        return try await runFileOperation { () throws(FileError) in try files.disable(unknown, below: directory) }
     }
 
     /// Writes the `postgresql.conf` that the agent would write for `directory` into the workspace. Also returns the agent's
@@ -60,13 +60,13 @@ struct MemberConfiguration: Sendable {
         var target = server
         target.version = version * 10000
         target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory)
-        var wanted = ServerParameters.wanted(target)
+        var wanted = ServerParameters.desired(target)
         let access = ["hba_file": server.files.hostBasedAuthentication, "ident_file": server.files.identityMap]
         for (name, path) in access {
             wanted[name] = layout.relocating(wanted[name].map { FilePath($0) } ?? path, to: directory).string
         }
-        let known = await ConfiguredValues.known(programs, by: deadline)
-        let file = ServerConfiguration(target, knownSettings: known).text(WantedConfiguration(parameters: wanted))
+        let known = await ConfiguredValues.supportedSettings(programs, by: deadline)
+        let file = ServerConfiguration(target, knownSettings: known).text(DesiredConfiguration(parameters: wanted))
         let controlled = ServerParameters.options(wanted).filter { option in
             !["listen_addresses", "port", "cluster_name", "max_worker_processes"].contains(option.name)
                 && option.value.allSatisfy { $0.isLetter || $0.isNumber }
@@ -74,7 +74,7 @@ struct MemberConfiguration: Sendable {
         let isolated = IsolatedServer(
             data: directory, programs: programs, version: version, workspace: workspace, controlled: controlled,
             preservesArchiveQueue: directory == layout.data)
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             try AtomicFile.write(workspace.path.appending(isolated.configurationName), file.text)
         }
         return (isolated, file.warnings)

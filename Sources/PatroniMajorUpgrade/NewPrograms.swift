@@ -25,7 +25,7 @@ extension PostgresPrograms {
 
     /// Returns the usual directories for the binaries of `version`, given that these binaries are of version `old`.
     /// Packages include the version in their paths.
-    func likelyFolders(of version: Int, insteadOf old: Int) -> [FilePath] {
+    func candidateDirectories(of version: Int, insteadOf old: Int) -> [FilePath] {
         let parts = binDirectory.components.map(\.string)
         let renamed = parts.map { part -> String in
             // This matches `17`, `pgsql-17` and `postgresql17`, but not `2017`.
@@ -40,35 +40,35 @@ extension PostgresPrograms {
 
     /// Returns the binaries of `version` from the given directory or the usual ones, or nil if they are not found.
     /// Custom names from `bin_name` also apply to them.
-    func ofVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
+    func findVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
         -> PostgresPrograms?
     {
-        let folders = given.map { [FilePath($0)] } ?? [binDirectory] + likelyFolders(of: version, insteadOf: old)
-        for folder in folders {
+        let directories = given.map { [FilePath($0)] } ?? [binDirectory] + candidateDirectories(of: version, insteadOf: old)
+        for directory in directories {
             var found = self
-            found.binDirectory = folder
+            found.binDirectory = directory
             if await found.majorVersion(by: deadline) == version { return found }
         }
         return nil
     }
 
     /// Returns the binaries that the upgrade request specifies. Throws if they are not installed on this host.
-    func target(
-        of question: UpgradeQuestion, from old: Int, by deadline: Moment
+    func targetBinaries(
+        of request: UpgradeRequest, from old: Int, by deadline: Moment
     ) async throws(JobFailure) -> PostgresPrograms {
-        guard let found = await ofVersion(question.version, insteadOf: old, in: question.programs, by: deadline) else {
-            let place = question.programs.map { "\"\($0)\"" } ?? "the usual directories"
+        guard let found = await findVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline) else {
+            let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
             throw JobFailure(
-                "could not find PostgreSQL \(question.version) in \(place). Install it, or use --bin-dir")
+                "could not find PostgreSQL \(request.version) in \(place). Install it, or use --bin-dir")
         }
-        return await found.located()
+        return await found.withResolvedDirectory()
     }
 
     /// Returns the same binaries with an explicit directory, which pg_upgrade requires even if they are on `PATH`.
-    func located() async -> PostgresPrograms {
+    func withResolvedDirectory() async -> PostgresPrograms {
         guard binDirectory.isEmpty else { return self }
         let server = path(.postgres)
-        let found = await offPool { Machine.findProgram(server).map { FileReading.realPath($0) ?? $0 } }
+        let found = await offPool { SystemInfo.findExecutable(server).map { FileReading.realPath($0) ?? $0 } }
         var located = self
         located.binDirectory = found.map { $0.removingLastComponent() } ?? ""
         return located
@@ -82,11 +82,11 @@ extension PostgresPrograms {
             do throws(ProgramError) {
                 result = try await run(.postgres, ["-C", name, "-D", "/", "--config-file=/dev/null"], by: deadline)
             } catch { throw JobFailure(error.description) }
-            if result.isSuccess || result.ending == .exited(1) && name != "port" { return result.isSuccess }
-            throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.complaint)")
+            if result.isSuccess || result.termination == .exited(1) && name != "port" { return result.isSuccess }
+            throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.errorSummary)")
         }
         // The list omits hidden settings and the former names of renamed ones.
-        let listed = await ConfiguredValues.known(self, by: deadline)
+        let listed = await ConfiguredValues.supportedSettings(self, by: deadline)
         var unknown: Set<String> = []
         for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {
             // Every version has "port", so if that lookup succeeds, the failure was caused by the name.

@@ -31,11 +31,11 @@ struct PgUpgrade: Sendable {
             new.programs.path(.upgrade), arguments, with: new.programs,
             environment: Self.environment(version: old.version), by: deadline)
         if result.isSuccess { return result.output }
-        throw JobFailure("pg_upgrade: \(Self.complaint(result, await offPool { details() }))")
+        throw JobFailure("pg_upgrade: \(Self.errorSummary(result, await offPool { details() }))")
     }
 
     /// Returns the output after the last successful step as one line, followed by `details`.
-    static func complaint(_ result: ProgramResult, _ details: [String]) -> String {
+    static func errorSummary(_ result: ProgramResult, _ details: [String]) -> String {
         let lines = (result.output + "\n" + result.errorOutput).split(whereSeparator: \.isNewline)
             .map(\.trimmed)
         let last = lines.lastIndex { $0.hasSuffix(" ok") } ?? -1
@@ -46,7 +46,7 @@ struct PgUpgrade: Sendable {
         }
         let text = ([String(words.flatMap { $0.split(separator: " ") }.joined(separator: " ").prefix(700))] + details)
             .joined(separator: " ").trimmed
-        return text.isEmpty ? "\(result.ending)" : String(text.prefix(1500))
+        return text.isEmpty ? "\(result.termination)" : String(text.prefix(1500))
     }
 
     /// Returns the paragraphs that follow a step whose result is "notice" or "warning". They are only displayed.
@@ -86,7 +86,7 @@ struct PgUpgrade: Sendable {
                 return [text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed).joined(separator: ", ")]
             }
             guard file.extension == "log", file.stem?.hasPrefix("pg_upgrade_") == true else { return [] }
-            let end = (try? FileReading.end(of: file, atMost: 4096)) ?? []
+            let end = (try? FileReading.tail(of: file, atMost: 4096)) ?? []
             let text = String(decoding: end, as: UTF8.self)
             guard let error = Self.errorLines(text).last else { return [] }
             // pg_restore reports the object on a separate line, and the file name contains the database's OID.

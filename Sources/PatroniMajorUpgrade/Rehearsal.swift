@@ -9,9 +9,9 @@ import PatroniSupport
 import SystemPackage
 
 struct Rehearsal: Sendable {
-    let subject: UpgradeSubject
+    let subject: UpgradeContext
     /// The agent's connection string for the real server.
-    let login: ConnectionString
+    let connectionString: ConnectionString
 
     private var layout: UpgradeLayout { subject.configuration.layout.rehearsal }
     private var facts: UpgradeFacts { subject.facts }
@@ -29,30 +29,30 @@ struct Rehearsal: Sendable {
 
     private func perform(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
         let conversion = try await Conversion(subject, in: layout, lastTimeline: nil, by: deadline)
-        report.note(.fine, "PostgreSQL \(subject.newVersion) starts with this member's configuration")
-        for text in conversion.omissions { report.note(.notice, text) }
-        facts.compare(with: conversion.offer, version: subject.newVersion, &report)
+        report.addFinding(.ok, "PostgreSQL \(subject.newVersion) starts with this member's configuration")
+        for text in conversion.omittedSettingWarnings { report.addFinding(.notice, text) }
+        facts.compare(with: conversion.capabilities, version: subject.newVersion, &report)
         guard facts.isPrimary, report.isPossible else { return }
         try await copySchema(by: deadline)
         let began = subject.time.now
         let (database, result) = try await conversion.run(by: deadline)
         // Two seconds are added, because the real upgrade also stops and starts the server and writes to the DCS.
-        report.pause = subject.time.now - began + .seconds(2)
-        for text in result.advice { report.note(.notice, text) }
-        try await logIn(to: conversion.server, by: deadline)
-        _ = try await withFiles { () throws(FileError) in
-            try database.exchange(in: layout, programs: subject.oldPrograms.binDirectory)
+        report.estimatedDowntime = subject.time.now - began + .seconds(2)
+        for text in result.advice { report.addFinding(.notice, text) }
+        try await verifyLogin(to: conversion.server, by: deadline)
+        _ = try await runFileOperation { () throws(FileError) in
+            try database.swapIntoPlace(in: layout, programs: subject.oldPrograms.binDirectory)
         }
-        report.note(
-            .fine, "pg_upgrade converted a copy of the schema, the login works, and the directories can be exchanged")
+        report.addFinding(
+            .ok, "pg_upgrade converted a copy of the schema, the login works, and the directories can be exchanged")
     }
 
     /// Creates a cluster of the old version with the same roles, databases and object IDs. It has no tablespaces, because their
     /// directories belong to the real server.
     private func copySchema(by deadline: Moment) async throws(JobFailure) {
         let (workspace, programs, configuration) = (layout.workspace, subject.oldPrograms, subject.configuration)
-        let hasSeparateWAL = try await withFiles { () throws(FileError) in
-            try !configuration.layout.outsideDirectories(.wal).isEmpty
+        let hasSeparateWAL = try await runFileOperation { () throws(FileError) in
+            try !configuration.layout.externalDirectories(.wal).isEmpty
         }
         try await subject.initialize(
             layout.data, programs: programs, version: facts.version,
@@ -63,13 +63,13 @@ struct Rehearsal: Sendable {
         ).server
         let sockets = await offPool { workspace.socketDirectory }
         let target = [
-            "--host=\(sockets.string)", "--port=\(UpgradeWorkspace.port)", "--username=\(facts.traits.superuser)",
+            "--host=\(sockets.string)", "--port=\(UpgradeWorkspace.port)", "--username=\(facts.initdbSettings.superuser)",
         ]
         var environment = PgUpgrade.environment(version: facts.version)
         environment["PGOPTIONS"]? += " -c synchronous_commit=off"
         try await server.run(.upgradeOnly, by: deadline) { () async throws(JobFailure) in
-            try await dump(.dumpAll, login["dbname"] ?? "postgres", ["--globals-only"], by: deadline)
-            try await workspace.require(
+            try await dump(.dumpAll, connectionString["dbname"] ?? "postgres", ["--globals-only"], by: deadline)
+            try await workspace.runChecked(
                 programs.path(.psql),
                 target + [
                     "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=on", "--dbname=template1", "--file=schema.dump",
@@ -81,7 +81,7 @@ struct Rehearsal: Sendable {
                 let options =
                     (["template1", "postgres"].contains(name) ? ["--clean"] : [])
                     + ["--dbname=\(name == "template1" ? "postgres" : "template1")"]
-                try await workspace.require(
+                try await workspace.runChecked(
                     programs.path(.restore),
                     target + options + ["--create", "--no-tablespaces", "--exit-on-error", "schema.dump"],
                     with: programs, environment: environment, by: deadline)
@@ -92,28 +92,28 @@ struct Rehearsal: Sendable {
     private func dump(
         _ program: UpgradeProgram, _ database: String, _ options: [String], by deadline: Moment
     ) async throws(JobFailure) {
-        var source = login.withoutPassword()
+        var source = connectionString.withoutPassword()
         (source["dbname"], source["options"]) = (database, nil)
         var environment = PgUpgrade.environment(version: facts.version)
-        environment["PGPASSWORD"] = login["password"]
+        environment["PGPASSWORD"] = connectionString["password"]
         // As the bootstrap superuser, pg_dumpall omits the one role that initdb has created.
         var arguments = [
             "--binary-upgrade", "--quote-all-identifiers", "--no-tablespaces", "--no-sync", "--no-password",
-            "--lock-wait-timeout=30000", "--role=\(facts.traits.superuser)", "--file=schema.dump",
+            "--lock-wait-timeout=30000", "--role=\(facts.initdbSettings.superuser)", "--file=schema.dump",
             "--dbname=\(source.text(version: facts.version * 10000))",
         ]
         if program == .dumpAll { arguments.append("--database=\(database)") }
-        try await layout.workspace.require(
+        try await layout.workspace.runChecked(
             subject.oldPrograms.path(program), arguments + options, with: subject.oldPrograms, environment: environment,
             by: deadline)
     }
 
     /// Tests the agent's login with the member's `pg_hba.conf` and TLS settings, but on another port.
-    private func logIn(to server: IsolatedServer, by deadline: Moment) async throws(JobFailure) {
-        var connection = login
+    private func verifyLogin(to server: IsolatedServer, by deadline: Moment) async throws(JobFailure) {
+        var connection = connectionString
         var access = IsolatedServer.Access.configured
-        if let host = login["host"], !host.hasPrefix("/"), !host.hasPrefix("@") {
-            guard let port = Machine.freePort() else { throw JobFailure("could not find an unused TCP port") }
+        if let host = connectionString["host"], !host.hasPrefix("/"), !host.hasPrefix("@") {
+            guard let port = SystemInfo.freePort() else { throw JobFailure("could not find an unused TCP port") }
             (access, connection["port"]) = (.listening(host: host, port: Int(port)), String(port))
         } else {
             connection["host"] = await offPool { server.workspace.socketDirectory.string }
@@ -135,11 +135,11 @@ struct Rehearsal: Sendable {
     /// Removes everything that a rehearsal in `layout` has created, even if its agent was killed.
     static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
         // The marker is removed first, so that the rollback also accepts a partially completed swap.
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             try DurableFile.remove(ConvertedDatabase.marker(layout))
         }
-        try await layout.withdraw(time: time)
-        try await withFiles { () throws(FileError) in
+        try await layout.rollBack(time: time)
+        try await runFileOperation { () throws(FileError) in
             let (parent, stem) = (layout.data.removingLastComponent(), layout.data.fileName)
             let suffixes = ["", ".wal", ".bin_dir", ".retired", ".upgrade-report", ".upgrade-data"]
             for name in (try? FileReading.names(in: parent)) ?? []

@@ -23,11 +23,11 @@ struct ReplicaUpgrade: Sendable {
 
     /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. This call blocks.
     static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> String? {
-        let own = try ["base", "global"].map { layout.data.appending($0) } + layout.outsideDirectories(.wal)
-        var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + CarriedFiles.size(of: $1) })]
-        for directory in try layout.outsideDirectories(.tablespace) {
-            let index = needs.firstIndex { FileStamp.areOnOneDisk($0.directory, directory) == true }
-            let bytes = CarriedFiles.size(of: directory)
+        let own = try ["base", "global"].map { layout.data.appending($0) } + layout.externalDirectories(.wal)
+        var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
+        for directory in try layout.externalDirectories(.tablespace) {
+            let index = needs.firstIndex { FileStamp.areOnSameFileSystem($0.directory, directory) == true }
+            let bytes = AuxiliaryFileCopier.size(of: directory)
             if let index { needs[index].bytes += bytes } else { needs.append((directory, bytes)) }
         }
         for (directory, bytes) in needs {
@@ -43,18 +43,18 @@ struct ReplicaUpgrade: Sendable {
     /// Deletes the old tables. The control file and the configuration are kept, so the member still reports the old
     /// cluster until the swap.
     func discardOldTables() async throws(JobFailure) {
-        try await withFiles { () throws(FileError) in
-            try FileTree.empty(layout.data.appending("base"))
+        try await runFileOperation { () throws(FileError) in
+            try FileTree.removeContents(layout.data.appending("base"))
             try RetiredData.removeTablespaces(of: layout.data, version: oldVersion)
         }
     }
 
     /// Clones the upgraded leader and applies this member's own configuration files. It always uses pg_basebackup,
     /// because other methods would restore backups of the old cluster.
-    func copy(
+    func clone(
         _ leader: ServerAddress, expecting identifier: SystemIdentifier, keepsOldData: Bool
     ) async throws(JobFailure) {
-        let staged = try await withFiles { () throws(FileError) -> FilePath in
+        let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try layout.workspace.create()
             return layout.staged
         }
@@ -64,13 +64,13 @@ struct ReplicaUpgrade: Sendable {
             throw JobFailure("the base backup of \(leader) is not of the upgraded cluster")
         }
         try await configuration.copyFiles(to: staged, for: newPrograms, by: time.now + .seconds(600))
-        try await withFiles { () throws(FileError) in
+        try await runFileOperation { () throws(FileError) in
             // pg_basebackup copied the primary's directory mode, but the member's own files match its previous mode.
             try FileOwnership.setMode(try FileOwnership.of(layout.data)?.mode ?? 0o700, of: staged)
             try StagedTablespaces(layout).finish()
             try ConvertedDatabase(
-                identifier: identifier, oldVersion: oldVersion, programs: newPrograms.binDirectory,
-                retired: layout.retiredPath(version: oldVersion), walDirectory: try SeparateWAL(layout).save(),
+                identifier: identifier, oldVersion: oldVersion, binDirectory: newPrograms.binDirectory,
+                retired: layout.retiredPath(version: oldVersion), walDirectory: try ExternalWALDirectory(layout).save(),
                 disposal: keepsOldData ? nil : .everything
             ).write(in: layout)
         }
@@ -83,11 +83,11 @@ struct ReplicaUpgrade: Sendable {
         let connection = ConnectionString(to: leader, as: server.settings.replication)
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
         let sources = await creation.tablespaces(of: leader, [])
-        let mappings = try await withFiles { () throws(FileError) -> [String] in
+        let mappings = try await runFileOperation { () throws(FileError) -> [String] in
             // If the leader accepts only replication connections, the member's own tablespace links are used, which
             // name the same directories.
-            let known = try sources.isEmpty ? layout.outsideDirectories(.tablespace).map(\.string) : sources
-            return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.place(of: $0, configured)) })
+            let known = try sources.isEmpty ? layout.externalDirectories(.tablespace).map(\.string) : sources
+            return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.mappedLocation(of: $0, configured)) })
         }
         var replaced = ["--waldir=", "--tablespace-mapping="]
         // Without a synchronous standby, any receiver can confirm commits, which an unfinished base backup must not do.
@@ -95,7 +95,7 @@ struct ReplicaUpgrade: Sendable {
         if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }
-        try await layout.workspace.require(
+        try await layout.workspace.runChecked(
             newPrograms.path(.baseBackup), arguments + mappings, with: newPrograms,
             environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)
     }
@@ -103,7 +103,7 @@ struct ReplicaUpgrade: Sendable {
     /// Preserves the commits that only this member has, as every reinitialization does. `lastTimeline` is the last
     /// timeline of the old cluster. Returns nil if the member is on the timeline that was upgraded. The server must be
     /// stopped.
-    func keepUnreplicatedCommits(
+    func preserveUnreplicatedCommits(
         _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline
     ) async throws(JobFailure) -> LostTail? {
         let server = configuration.server
@@ -114,11 +114,11 @@ struct ReplicaUpgrade: Sendable {
             return nil
         }
         let fork = Fork(
-            timeline: timeline, position: position, own: [own] + rows.map(\.timeline).reversed(),
+            timeline: timeline, lsn: position, localTimelines: [own] + rows.map(\.timeline).reversed(),
             systemIdentifier: control.systemIdentifier,
-            reached: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
-        return await TailKeeper(server: server, logger: logger, time: time)
-            .keep(fork, names: server.connection(toLeader: leader, as: server.rewindUser))
+            minimumEnd: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
+        return await DivergedWALPreserver(server: server, logger: logger, time: time)
+            .preserve(fork, names: server.connection(toLeader: leader, as: server.rewindUser))
     }
 
     private func history(of leader: ServerAddress) async throws(JobFailure) -> [TimelineHistory.Row] {

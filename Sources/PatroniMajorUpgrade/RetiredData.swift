@@ -46,21 +46,21 @@ struct RetiredData: Sendable, Hashable {
         if let old, let current, old < current {
             switch disposal {
             case .tablespaces:
-                try await withFiles { () throws(FileError) in try Self.removeTablespaces(of: path, version: old) }
+                try await runFileOperation { () throws(FileError) in try Self.removeTablespaces(of: path, version: old) }
             case .everything:
                 do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(path) } catch {
                     throw JobFailure("could not delete \"\(path)\": \(error)")
                 }
             }
         }
-        try await withFiles { () throws(FileError) in try Self.record(nil, in: layout) }
+        try await runFileOperation { () throws(FileError) in try Self.record(nil, in: layout) }
     }
 
     /// Removes the tablespace files of the given major version. This call blocks.
     static func removeTablespaces(of data: FilePath, version: Int) throws(FileError) {
         let others = ClusterOnDisk.others(than: data)
-        for folder in try OutsideFolder.all(of: data) where folder.kind == .tablespace {
-            _ = try folder.empty(ClusterOnDisk(data, version: version), others)
+        for directory in try ExternalDirectory.all(of: data) where directory.kind == .tablespace {
+            _ = try directory.removeClusterFiles(ClusterOnDisk(data, version: version), others)
         }
     }
 }

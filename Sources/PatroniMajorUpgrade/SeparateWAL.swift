@@ -9,7 +9,7 @@ import SystemPackage
 /// Moves the old WAL into the old data directory and reuses the WAL directory. That directory is often a mount point,
 /// so it cannot be renamed. It also must not keep a subdirectory of old files, because pg_basebackup requires it to be
 /// empty.
-struct SeparateWAL: Sendable {
+struct ExternalWALDirectory: Sendable {
     private let layout: UpgradeLayout
     private var saved: FilePath { layout.workspace.path.appending("old-wal") }
 
@@ -19,7 +19,7 @@ struct SeparateWAL: Sendable {
     /// `checkpoint` is given, recycled segments and older segments that need no archiving are skipped, because this
     /// runs during write downtime.
     func save(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
-        guard let directory = try layout.outsideDirectories(.wal).first else { return nil }
+        guard let directory = try layout.externalDirectories(.wal).first else { return nil }
         try Self.copy(from: directory, to: saved) { name in
             guard let checkpoint, name.utf8.count == 24, let high = UInt64(name.dropFirst(8).prefix(8), radix: 16),
                 let low = UInt64(name.suffix(8), radix: 16)
@@ -41,14 +41,14 @@ struct SeparateWAL: Sendable {
         }
         let new = layout.staged.appending("pg_wal")
         if try FileReading.kind(new, followsLinks: false) == .directory {
-            let folder = OutsideFolder(kind: .wal, path: directory)
-            for name in try FileReading.names(in: directory) where folder.isOurs(name, version: nil) {
+            let folder = ExternalDirectory(kind: .wal, path: directory)
+            for name in try FileReading.names(in: directory) where folder.isClusterFile(name, version: nil) {
                 try FileTree.remove(directory.appending(name))
             }
             try Self.copy(from: new, to: directory) { _ in true }
             try DurableFile.move(new, to: layout.workspace.path.appending("new-wal"))
         }
-        if FileReading.link(new) == nil, symlink(directory.string, new.string) != 0 {
+        if FileReading.linkTarget(new) == nil, symlink(directory.string, new.string) != 0 {
             throw FileError("create the link", new, .last)
         }
         try DurableFile.syncDirectory(layout.staged)
@@ -65,7 +65,7 @@ struct SeparateWAL: Sendable {
             case .file:
                 try DurableFile.remove(to)
                 if link(from.string, to.string) == 0 { continue }
-                try FileCopy.make(to, from: from, first: .max)
+                try FileCopy.create(to, from: from, first: .max)
                 try FileOwnership.setMode(try FileOwnership.of(from)?.mode ?? 0o600, of: to)
             case .link, .other, nil: continue
             }

@@ -26,7 +26,7 @@ struct SettingsFiles: Sendable {
 
     private mutating func read(_ path: FilePath, depth: Int) {
         guard depth <= Self.maximumDepth, let real = FileReading.realPath(path),
-            settings[real] == nil, let bytes = try? FileReading.bytes(real, limit: ServerFileWriter.limit)
+            settings[real] == nil, let bytes = try? FileReading.bytes(real, limit: ServerFileWriter.maximumFileSize)
         else { return }
         settings[real] = []
         for setting in bytes.split(separator: 0x0A).compactMap(Self.setting) {
@@ -50,7 +50,7 @@ struct SettingsFiles: Sendable {
         for (path, found) in settings where path.starts(with: directory) {
             let present = names.intersection(found.map(\.name))
             if present.isEmpty { continue }
-            let bytes = try FileReading.bytes(path, limit: ServerFileWriter.limit)
+            let bytes = try FileReading.bytes(path, limit: ServerFileWriter.maximumFileSize)
             let lines = bytes.split(separator: 0x0A, omittingEmptySubsequences: false).map { line -> [UInt8] in
                 let isDisabled = Self.setting(line).map { present.contains($0.name) } ?? false
                 return Array(isDisabled ? "# not in this version: ".utf8 : "".utf8) + line

@@ -9,36 +9,36 @@ import SystemPackage
 /// versions have different names and can share the directory afterwards.
 struct StagedTablespaces: Sendable {
     private let layout: UpgradeLayout
-    private static let name = "patroni-upgrade"
+    private static let stagingName = "patroni-upgrade"
     /// A file that lists the local tablespace directories, separated by NUL.
-    private var record: FilePath { layout.workspace.path.appending("tablespaces") }
+    private var listFile: FilePath { layout.workspace.path.appending("tablespaces") }
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
 
     /// Records the directories and returns pg_basebackup's options.
     func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
-        try AtomicFile.write(record, tablespaces.map(\.local).joined(separator: "\0"))
+        try AtomicFile.write(listFile, tablespaces.map(\.local).joined(separator: "\0"))
         func escaped(_ path: String) -> String {
             String(decoding: path.utf8.flatMap { $0 == UInt8(ascii: "=") ? [0x5C, $0] : [$0] }, as: UTF8.self)
         }
         return tablespaces.map { source, local in
-            "--tablespace-mapping=\(escaped(source))=\(escaped(FilePath(local).appending(Self.name).string))"
+            "--tablespace-mapping=\(escaped(source))=\(escaped(FilePath(local).appending(Self.stagingName).string))"
         }
     }
 
     /// Moves the staged files into place. The link is changed first, so that a rollback finds the files after an
     /// interruption at any point.
     func finish() throws(FileError) {
-        for folder in try OutsideFolder.all(of: layout.staged) {
+        for folder in try ExternalDirectory.all(of: layout.staged) {
             let staging = folder.path
-            guard let link = folder.link, staging.fileName == Self.name else { continue }
+            guard let link = folder.link, staging.fileName == Self.stagingName else { continue }
             let directory = staging.removingLastComponent()
             try DurableFile.remove(link)
             if symlink(directory.string, link.string) != 0 { throw FileError("create the link", link, .last) }
             try DurableFile.syncDirectory(link.removingLastComponent())
             // The source's directory can also hold the files of its old cluster.
             let version = DataDirectoryVersion.read(layout.staged)
-            for name in try FileReading.names(in: staging) where folder.isOurs(name, version: version) {
+            for name in try FileReading.names(in: staging) where folder.isClusterFile(name, version: version) {
                 try DurableFile.move(staging.appending(name), to: directory.appending(name))
             }
         }
@@ -46,8 +46,8 @@ struct StagedTablespaces: Sendable {
     }
 
     func removeLeftovers() throws(FileError) {
-        for directory in ((try? FileReading.bytes(record)) ?? []).split(separator: 0) {
-            try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.name))
+        for directory in ((try? FileReading.bytes(listFile)) ?? []).split(separator: 0) {
+            try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.stagingName))
         }
     }
 }

@@ -15,13 +15,13 @@ struct UpgradeFacts: Sendable {
 
     var version: Int
     var isPrimary: Bool
-    var traits: ClusterTraits
+    var initdbSettings: InitdbSettings
     var isArchiving: Bool
     var archiveLibrary: String?
     /// The defaults of the settings that are not configured.
     var defaults: [String: String]
     /// The names of settings that are set for individual roles or databases. The new version must accept all of them.
-    var attached: Set<String>
+    var roleAndDatabaseSettings: Set<String>
     /// The files that the configuration refers to, absolute or relative to the data directory.
     var files: [String]
     /// The databases that accept connections, with `template1` first.
@@ -54,10 +54,10 @@ struct UpgradeFacts: Sendable {
         ) AS used (provider, locale) WHERE provider = 'i' OR provider = 'c' AND locale !~ '^(C|POSIX)([.]|$)' GROUP BY 1
         """
 
-    var segmentBytes: UInt64 { UInt64(traits.segmentSize) << 20 }
+    var segmentBytes: UInt64 { UInt64(initdbSettings.segmentSize) << 20 }
 
     /// Conditions that make pg_upgrade fail but that a rehearsal on a schema copy cannot detect.
-    var obstacles: [String] {
+    var blockers: [String] {
         guard isPrimary else { return [] }
         return [
             (
@@ -73,41 +73,41 @@ struct UpgradeFacts: Sendable {
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
 
-    func compare(with offer: VersionOffer, version new: Int, _ report: inout UpgradeReport) {
+    func compare(with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport) {
         let names = Set(extensions.map(\.name)).sorted()
-        let missing = names.filter { offer.extensions[$0] == nil }
+        let missing = names.filter { capabilities.extensions[$0] == nil }
         if missing.isEmpty {
-            report.note(.fine, "extensions are installed: \(names.joined(separator: ", "))")
+            report.addFinding(.ok, "extensions are installed: \(names.joined(separator: ", "))")
         } else {
-            report.note(
+            report.addFinding(
                 .obstacle,
                 "extensions are not installed for PostgreSQL \(new): \(missing.joined(separator: ", ")). Install or drop them"
             )
         }
         guard isPrimary else { return }
-        let changed = offer.changedDefaults(from: defaults)
-        if !changed.isEmpty { report.note(.notice, "changed defaults: \(changed.joined(separator: ", "))") }
-        report.note(.fine, "data checksums stay \(traits.hasChecksums ? "on" : "off")")
+        let changed = capabilities.changedDefaults(from: defaults)
+        if !changed.isEmpty { report.addFinding(.notice, "changed defaults: \(changed.joined(separator: ", "))") }
+        report.addFinding(.ok, "data checksums stay \(initdbSettings.hasChecksums ? "on" : "off")")
         if !inactivePhysicalSlots.isEmpty {
-            report.note(
+            report.addFinding(
                 .notice,
                 "physical slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). If one belongs to a member "
                     + "that is down, install PostgreSQL \(new) and this release of the agent there before it starts")
         }
         if version >= 17, !subscriptions.isEmpty {
-            report.note(.fine, "subscriptions are migrated: \(subscriptions.joined(separator: ", "))")
+            report.addFinding(.ok, "subscriptions are migrated: \(subscriptions.joined(separator: ", "))")
         }
         if version >= 17, !logicalSlots.isEmpty {
-            report.note(
+            report.addFinding(
                 .notice,
                 "logical slots are migrated if their consumers stay connected until the primary has stopped: "
                     + logicalSlots.joined(separator: ", "))
         }
-        for text in followUps(offer) { report.note(.notice, text) }
+        for text in followUps(capabilities) { report.addFinding(.notice, text) }
     }
 
     /// Returns the tasks for the operator after the new version is running.
-    func followUps(_ offer: VersionOffer) -> [String] {
+    func followUps(_ capabilities: VersionCapabilities) -> [String] {
         var texts: [String] = []
         if version < 17, !subscriptions.isEmpty {
             texts.append(
@@ -122,7 +122,7 @@ struct UpgradeFacts: Sendable {
                     + "or resynchronize after it")
         }
         let outdated = extensions.compactMap { used -> String? in
-            guard let newest = offer.extensions[used.name], newest != used.version else { return nil }
+            guard let newest = capabilities.extensions[used.name], newest != used.version else { return nil }
             return "\(used.name) \(used.version) → \(newest) in database \"\(used.database)\""
         }
         if !outdated.isEmpty {
@@ -132,7 +132,7 @@ struct UpgradeFacts: Sendable {
             )
         }
         for (provider, old) in collations.sorted(by: { $0.key < $1.key }) {
-            guard let new = offer.collations[provider], new != old, let users = collationUsers[provider] else {
+            guard let new = capabilities.collations[provider], new != old, let users = collationUsers[provider] else {
                 continue
             }
             texts.append(
@@ -158,17 +158,17 @@ extension UpgradeFacts {
             let found = try await read(connection, by: deadline)
             // Errors are ignored, because a library can lack a collation that initdb once imported, which does not
             // prevent the upgrade.
-            let collations = (try? await connection.query(VersionOffer.collationQuery, by: deadline)) ?? []
+            let collations = (try? await connection.query(VersionCapabilities.collationQuery, by: deadline)) ?? []
             await connection.close()
             if var facts = found {
                 for row in collations { facts.collations[row[0] ?? ""] = row[1] }
                 for name in facts.databases {
                     var other = login
                     other["dbname"] = name
-                    facts.extensions += try await SQLConnection.ask(
+                    facts.extensions += try await SQLConnection.queryOnce(
                         other, "SELECT extname, extversion FROM pg_extension ORDER BY 1", by: deadline, time: time
                     ).map { Extension(database: name, name: $0[0] ?? "", version: $0[1] ?? "") }
-                    for row in try await SQLConnection.ask(other, providerQuery, by: deadline, time: time) {
+                    for row in try await SQLConnection.queryOnce(other, providerQuery, by: deadline, time: time) {
                         facts.collationUsers[row[0] ?? "", default: []].append(name)
                     }
                 }
@@ -183,7 +183,7 @@ extension UpgradeFacts {
             try await connection.query(query, by: deadline).compactMap { $0[0] }
         }
         guard
-            let traits = try await connection.query(ClusterTraits.query, by: deadline).first.flatMap(ClusterTraits.init)
+            let traits = try await connection.query(InitdbSettings.query, by: deadline).first.flatMap(InitdbSettings.init)
         else { return nil }
         let state = try await connection.query(
             """
@@ -201,10 +201,10 @@ extension UpgradeFacts {
         let isOpen = "(datallowconn AND datconnlimit <> -2)"
         let slots = "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary AND slot_type ="
         return try await UpgradeFacts(
-            version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false, traits: traits,
+            version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false, initdbSettings: traits,
             isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
             defaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
-            attached: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
+            roleAndDatabaseSettings: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
             files: list(
                 """
                 SELECT sourcefile FROM pg_file_settings

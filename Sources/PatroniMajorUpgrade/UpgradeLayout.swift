@@ -20,10 +20,10 @@ struct UpgradeLayout: Sendable, Hashable {
         configured = dataDirectory
         var path = configured
         for _ in 0..<40 {
-            guard let target = FileReading.link(path) else { break }
+            guard let target = FileReading.linkTarget(path) else { break }
             path = path.removingLastComponent().pushing(target)
         }
-        data = FileReading.placeOf(path)
+        data = FileReading.resolvedPath(path)
     }
 
     private init(data: FilePath) { (configured, self.data) = (data, data) }
@@ -48,7 +48,7 @@ struct UpgradeLayout: Sendable, Hashable {
     /// Returns an unused path for the old data directory. This call blocks.
     func retiredPath(version: Int) -> FilePath {
         var (path, number) = (sibling("-old-\(version)"), 1)
-        while FileReading.exists(path) || FileReading.link(path) != nil {
+        while FileReading.exists(path) || FileReading.linkTarget(path) != nil {
             number += 1
             path = sibling("-old-\(version)-\(number)")
         }
@@ -66,9 +66,9 @@ struct UpgradeLayout: Sendable, Hashable {
     }
 
     /// Returns the tablespace or WAL directories that the data directory links to. This call blocks.
-    func outsideDirectories(_ kind: OutsideFolder.Kind) throws(FileError) -> [FilePath] {
-        try OutsideFolder.all(of: data).filter { $0.kind == kind && $0.link != nil }
-            .map { FileReading.placeOf($0.path) }
+    func externalDirectories(_ kind: ExternalDirectory.Kind) throws(FileError) -> [FilePath] {
+        try ExternalDirectory.all(of: data).filter { $0.kind == kind && $0.link != nil }
+            .map { FileReading.resolvedPath($0.path) }
     }
 }
 
@@ -77,12 +77,12 @@ struct UpgradeLayout: Sendable, Hashable {
 extension UpgradeLayout {
     /// Returns the reasons why the data directory cannot be swapped for one of `version`. It makes no lasting changes.
     /// This call blocks.
-    func obstacles(version: Int) -> [String] {
-        var found = Self.obstacles(inShellPath: data) + mountObstacles()
+    func blockers(version: Int) -> [String] {
+        var found = Self.blockers(inShellPath: data) + mountBlockers()
         do throws(FileError) {
-            found += try linkObstacles(version: version)
+            found += try linkBlockers(version: version)
             if found.isEmpty { try probeRename() }
-            try probeWrite(beside: ProgramsNote.path(configured))
+            try probeWrite(beside: BinDirectoryOverride.path(configured))
         } catch {
             found.append(
                 "cannot exchange the data directory \"\(data)\": \(error). The directory that contains it must be writable"
@@ -92,14 +92,14 @@ extension UpgradeLayout {
     }
 
     /// Rejects unsafe characters, because pg_upgrade and pg_ctl put paths into shell commands without escaping them.
-    static func obstacles(inShellPath path: FilePath) -> [String] {
+    static func blockers(inShellPath path: FilePath) -> [String] {
         guard path.string.utf8.contains(where: { $0 < 0x20 || "'\"$`\\".utf8.contains($0) }) else { return [] }
         return ["pg_upgrade cannot use \"\(path)\": the path contains a quote, $, a backslash or a control character"]
     }
 
     /// Rejects mount points. A mount point cannot be renamed, and one inside the data directory would move with the old
     /// cluster.
-    private func mountObstacles() -> [String] {
+    private func mountBlockers() -> [String] {
         let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
         return Self.mountPoints(table).filter { $0.starts(with: data) }.map { point in
             point == data
@@ -125,16 +125,16 @@ extension UpgradeLayout {
         }
     }
 
-    private func linkObstacles(version: Int) throws(FileError) -> [String] {
-        var found = CarriedFiles.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
-            .map { data.appending($0) }.filter { FileReading.link($0) != nil }
+    private func linkBlockers(version: Int) throws(FileError) -> [String] {
+        var found = AuxiliaryFileCopier.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
+            .map { data.appending($0) }.filter { FileReading.linkTarget($0) != nil }
             .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
-        let tablespaces = try outsideDirectories(.tablespace)
-        for directory in try tablespaces + outsideDirectories(.wal) {
+        let tablespaces = try externalDirectories(.tablespace)
+        for directory in try tablespaces + externalDirectories(.wal) {
             if directory.starts(with: data) {
                 found.append(
                     "the tablespace or WAL directory \"\(directory)\" is inside the data directory. Move it out")
-            } else if !Machine.mayWrite(directory) {
+            } else if !SystemInfo.isWritable(directory) {
                 found.append("the directory \"\(directory)\" is not writable")
             }
         }
@@ -169,7 +169,7 @@ extension UpgradeLayout {
 }
 
 /// Runs blocking file operations as a step of a job.
-func withFiles<Value: Sendable>(
+func runFileOperation<Value: Sendable>(
     _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(JobFailure) -> Value {
     do throws(FileError) { return try await offPool(body) } catch { throw JobFailure(error.description) }

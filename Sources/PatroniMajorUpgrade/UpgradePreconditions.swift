@@ -7,47 +7,47 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-extension UpgradeSubject {
+extension UpgradeContext {
     /// The space required for the new catalogs and their WAL. Tables share their files with the old cluster.
     private static let requiredSpace: UInt64 = 1 << 30
 
     func checkPreconditions(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
         let layout = configuration.layout
         let obstacles =
-            await offPool { layout.obstacles(version: newVersion) } + facts.obstacles
-            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.obstacles(inShellPath: $0.binDirectory) }
-        for text in obstacles { report.note(.obstacle, text) }
+            await offPool { layout.blockers(version: newVersion) } + facts.blockers
+            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
+        for text in obstacles { report.addFinding(.obstacle, text) }
         let upgrade = newPrograms.path(.upgrade)
         if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
-            report.note(.obstacle, "\"\(upgrade)\" is not installed")
+            report.addFinding(.obstacle, "\"\(upgrade)\" is not installed")
         }
-        for name in try await newPrograms.unknownSettings(among: facts.attached, by: deadline).sorted() {
-            report.note(
+        for name in try await newPrograms.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
+            report.addFinding(
                 .obstacle,
                 "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
         }
-        let free = try await withFiles { () throws(FileError) in try FileSystemSpace.at(layout.data).available }
+        let free = try await runFileOperation { () throws(FileError) in try FileSystemSpace.at(layout.data).available }
         if free < Self.requiredSpace {
-            report.note(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
+            report.addFinding(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
         } else {
-            report.note(.fine, "\(free >> 20) MB are free")
+            report.addFinding(.ok, "\(free >> 20) MB are free")
         }
         if !facts.isPrimary { try await checkReplica(&report) }
-        if let warning = await registrationWarning() { report.note(.notice, warning) }
+        if let warning = await registrationWarning() { report.addFinding(.notice, warning) }
     }
 
     private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
-        let (shortage, isDelayed) = try await withFiles { () throws(FileError) in
+        let (shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (try ReplicaUpgrade.spaceShortage(in: configuration.layout), configuration.isDelayedReplica)
         }
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {
-        case (nil, false): report.note(.fine, "the old data are kept until the new copy has caught up")
-        case (nil, true): report.note(.notice, "this is a delayed replica: its old data are kept until you delete them")
+        case (nil, false): report.addFinding(.ok, "the old data are kept until the new copy has caught up")
+        case (nil, true): report.addFinding(.notice, "this is a delayed replica: its old data are kept until you delete them")
         case (let shortage?, false):
-            report.note(.notice, "\(shortage): this replica stops and waits until another one has the new cluster")
+            report.addFinding(.notice, "\(shortage): this replica stops and waits until another one has the new cluster")
         case (let shortage?, true):
-            report.note(
+            report.addFinding(
                 .notice,
                 "\(shortage): this delayed replica stops and keeps its old data until you run patronictl reinit")
         }

@@ -35,19 +35,19 @@ struct UpgradeTimeline: Sendable {
         _ timeline: Timeline, _ command: String, in data: FilePath, _ programs: PostgresPrograms, by deadline: Moment
     ) async -> Bool {
         let copy = "pg_wal/upgrade-history.tmp"
-        let line = ArchiveCommand.text(command, path: copy, file: timeline.rawValue.inFileName + ".history")
+        let line = ArchiveCommand.expand(command, path: copy, file: timeline.rawValue.walFileNameComponent + ".history")
         let result = try? await programs.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
             by: min(deadline, SystemTime().now + .seconds(120)))
         return await offPool {
             defer { try? FileTree.remove(data.appending(copy)) }
-            return result?.isSuccess == true && CarriedFiles.size(of: data.appending(copy)) > 0
+            return result?.isSuccess == true && AuxiliaryFileCopier.size(of: data.appending(copy)) > 0
         }
     }
 
     /// The arguments for pg_resetwal on the empty cluster. pg_upgrade runs pg_resetwal again, which never lowers a
     /// timeline. Running it after pg_upgrade instead would remove the WAL of migrated logical slots.
-    var resetArguments: [String] { ["-l", number.rawValue.inFileName + 0.inFileName + 1.inFileName] }
+    var resetArguments: [String] { ["-l", number.rawValue.walFileNameComponent + 0.walFileNameComponent + 1.walFileNameComponent] }
 
     /// Writes the new history file. The old timeline ends at the first segment boundary after its shutdown checkpoint.
     /// The new cluster's WAL begins at or after that boundary, and a recovery of the old cluster ends there. This call
@@ -67,7 +67,7 @@ struct UpgradeTimeline: Sendable {
             rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined(), mode: mode)
         guard facts.isArchiving else { return }
         try AtomicFile.write(
-            HistoryMark.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)
+            HistoryArchiveStatus.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)
     }
 
     /// Returns the point at which a member of the old cluster diverged from the upgraded history, or nil if it did not

@@ -11,23 +11,23 @@ struct UpgradeWorkspace: Sendable, Hashable {
     let path: FilePath
 
     /// An environment variable that all of the upgrade's processes inherit, so that a later agent can identify them.
-    static let marker = "PG_UPGRADE_WORKSPACE"
+    static let markerVariable = "PG_UPGRADE_WORKSPACE"
     /// pg_upgrade's default port. It is used only in the name of a socket file.
     static let port = 50432
     /// The name of the authentication file in the workspace. Only the workspace's owner can access the sockets that it
     /// applies to.
-    static let localAccess = "local.hba"
+    static let hbaFileName = "local.hba"
     private static let temporaryPrefix = "/tmp/patroni-upgrade-"
 
     private var socketLink: FilePath { path.appending("socket") }
 
     /// The directory for the servers' Unix sockets. Reading this property blocks.
-    var socketDirectory: FilePath { FileReading.link(socketLink) ?? path }
+    var socketDirectory: FilePath { FileReading.linkTarget(socketLink) ?? path }
 
     /// Creates the workspace, its authentication file and, if necessary, a separate socket directory. This call blocks.
     func create() throws(FileError) {
         try FileTree.create(path)
-        try AtomicFile.write(path.appending(Self.localAccess), "local all all trust\n")
+        try AtomicFile.write(path.appending(Self.hbaFileName), "local all all trust\n")
         // A socket path is limited to 107 bytes, and libpq treats a comma as a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
         var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)
@@ -50,7 +50,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         environment: [String: String] = [:], input: String? = nil, by deadline: Moment
     ) async throws(JobFailure) -> ProgramResult {
         // `NOTIFY_SOCKET` is cleared, so that a server cannot report its state to systemd on behalf of the agent.
-        let fixed = [Self.marker: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
+        let fixed = [Self.markerVariable: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
         do throws(ProgramError) {
             return try await programs.run(
                 "/bin/sh", ["-c", "cd \"$0\" && exec \"$@\"", path.string, executable] + arguments,
@@ -64,13 +64,13 @@ struct UpgradeWorkspace: Sendable, Hashable {
     }
 
     /// Runs a tool in the workspace, and throws unless it succeeds.
-    func require(
+    func runChecked(
         _ executable: String, _ arguments: [String], with programs: PostgresPrograms,
         environment: [String: String] = [:], by deadline: Moment
     ) async throws(JobFailure) {
         let result = try await run(executable, arguments, with: programs, environment: environment, by: deadline)
         if result.isSuccess { return }
-        let reason = PgUpgrade.errorLines(result.errorOutput).first ?? result.complaint
+        let reason = PgUpgrade.errorLines(result.errorOutput).first ?? result.errorSummary
         throw JobFailure("\(executable) failed: \(reason)")
     }
 
@@ -121,6 +121,6 @@ struct UpgradeWorkspace: Sendable, Hashable {
             return true
         }
         let environment = (try? FileReading.bytes(FilePath("/proc/\(process.pid)/environ"), limit: 4 << 20)) ?? []
-        return environment.split(separator: 0).contains { $0.elementsEqual("\(Self.marker)=\(path.string)".utf8) }
+        return environment.split(separator: 0).contains { $0.elementsEqual("\(Self.markerVariable)=\(path.string)".utf8) }
     }
 }

@@ -2,7 +2,7 @@
 
 import PatroniPlatform
 
-struct VersionOffer: Sendable, Hashable {
+struct VersionCapabilities: Sendable, Hashable {
     /// The default value of each setting.
     var defaults: [String: String] = [:]
     /// The default version of each available extension.
@@ -41,10 +41,10 @@ struct VersionOffer: Sendable, Hashable {
     /// how PostgreSQL was built.
     func changedDefaults(from old: [String: String]) -> [String] {
         old.keys.sorted().compactMap { name in
-            guard let was = old[name], let now = defaults[name], was != now, !was.isEmpty, !now.isEmpty,
-                !was.contains("/"), !now.contains("/")
+            guard let oldValue = old[name], let newValue = defaults[name], oldValue != newValue, !oldValue.isEmpty, !newValue.isEmpty,
+                !oldValue.contains("/"), !newValue.contains("/")
             else { return nil }
-            return "\(name) \(was) → \(now)"
+            return "\(name) \(oldValue) → \(newValue)"
         }
     }
 }

@@ -10,21 +10,21 @@ import PatroniSupport
 extension MemberClient {
     /// Queries all members in `circle` concurrently. An unresponsive member is retried until the deadline, and any
     /// response is final for this round (HA-213, HA-214). The replies are sorted by name.
-    package func failsafe(
-        _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
+    package func requestFailsafeConsent(
+        _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
         let members = circle.map { name, address in
             var member = Member(name: name)
             member.apiURL = address
             return member
         }
-        let answers = await members.askAll { await self.agreement(of: $0, notice, by: deadline) }
-        return answers.map { FailsafeReply(name: $0.key, answer: $0.value) }.sorted { $0.name < $1.name }
+        let answers = await members.queryAll { await self.requestConsent(from: $0, notice, by: deadline) }
+        return answers.map { FailsafeReply(name: $0.key, response: $0.value) }.sorted { $0.name < $1.name }
     }
 
-    private func agreement(
-        of member: Member, _ notice: FailsafeNotice, by deadline: Moment
-    ) async -> FailsafeReply.Answer {
+    private func requestConsent(
+        from member: Member, _ notice: FailsafeRequest, by deadline: Moment
+    ) async -> FailsafeReply.Response {
         var why = "no time left to ask"
         while time.now < deadline, !Task.isCancelled {
             // A lost request must not use up the whole timeout, so each attempt gets half of the remaining time, but at
@@ -35,18 +35,18 @@ extension MemberClient {
                 if answer.status == 200, let mismatch = await mismatch(in: answer, from: member, by: attempt) {
                     throw Self.misdirected(mismatch)
                 }
-                return FailsafeReply.Answer(answer)
+                return FailsafeReply.Response(answer)
             } catch { why = "\(error)" }
             await time.sleep(until: min(deadline, time.now + .milliseconds(200)))
         }
-        return .silent(why)
+        return .unreachable(why)
     }
 }
 
-extension FailsafeReply.Answer {
+extension FailsafeReply.Response {
     /// Only `Accepted` counts as consent (HA-213). The `lsn` header is the member's LSN, and `ttl` is how long its
     /// promise is valid (API-180).
-    init(_ answer: HTTPAnswer) {
+    init(_ answer: HTTPClientResponse) {
         guard answer.status == 200, answer.text == "Accepted" else {
             let text = answer.text.prefix(100).split(separator: "\n").first ?? ""
             self = .refused(answer.status == 500 ? "\(text)" : "status \(answer.status) \(text)")

@@ -10,7 +10,7 @@ import PatroniSupport
 import Synchronization
 
 /// A client with the credentials and certificates that members expect (API-206).
-package final class MemberClient: Peers {
+package final class MemberClient: PeerClient {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
     private let logger: Logger?
@@ -34,7 +34,7 @@ package final class MemberClient: Peers {
 
     /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). If it throws, the previous ones stay in
     /// use.
-    package func follow(_ control: ControlSettings) async throws(HTTPFailure) {
+    package func reload(_ control: ControlSettings) async throws(HTTPFailure) {
         try await transport.use(control.transportSecurity)
         credentials.withLock { $0 = control.credentials }
     }
@@ -43,27 +43,27 @@ package final class MemberClient: Peers {
     /// deadline, is treated as unreachable (API-153, API-204). The result is in the order of `members`.
     package func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] {
         let deadline = min(deadline, time.now + .seconds(2))
-        return await withTaskGroup(of: (Int, PeerAnswer?).self) { group in
+        return await withTaskGroup(of: (Int, PeerResponse?).self) { group in
             for (index, member) in members.enumerated() {
                 group.addTask { (index, await self.answer(of: member, by: deadline)) }
             }
-            var found = members.map { PeerStatus(name: $0.name, answer: nil) }
-            for await (index, answer) in group { found[index].answer = answer }
+            var found = members.map { PeerStatus(name: $0.name, response: nil) }
+            for await (index, answer) in group { found[index].response = answer }
             return found
         }
     }
 
-    private func answer(of member: Member, by deadline: Moment) async -> PeerAnswer? {
+    private func answer(of member: Member, by deadline: Moment) async -> PeerResponse? {
         guard let url = member.apiURL,
             let answer = await statusResponse(of: member.name, at: url, by: deadline),
             let page = answer.json,
             // A member that reports no LSN cannot be evaluated, so it is treated as unreachable, as in Patroni.
             page["xlog"]?.object != nil || page["wal"]?.object != nil
         else { return nil }
-        return PeerAnswer(statusPage: page)
+        return PeerResponse(statusPage: page)
     }
 
-    private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPAnswer? {
+    private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPClientResponse? {
         do throws(HTTPFailure) {
             return try await statusResponse(at: url, from: name, by: deadline)
         } catch {
@@ -74,20 +74,20 @@ package final class MemberClient: Peers {
 
     /// Patroni and older versions do not check the recipient of a request, so the identity in the response is checked.
     private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
-        -> HTTPAnswer
+        -> HTTPClientResponse
     {
         let answer = try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
         if let mismatch = mismatch(in: answer, expecting: name) { throw Self.misdirected(mismatch) }
         return answer
     }
 
-    private func mismatch(in answer: HTTPAnswer, expecting name: MemberName) -> String? {
+    private func mismatch(in answer: HTTPClientResponse, expecting name: MemberName) -> String? {
         answer.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
     /// Returns why the response cannot be attributed to `member`, or nil if it can. Only a response from Patroni or an
     /// older version requires another request.
-    func mismatch(in answer: HTTPAnswer, from member: Member, by deadline: Moment) async -> String? {
+    func mismatch(in answer: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
         guard sender() != nil, answer.header(PeerIdentity.header) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
         return page.flatMap { mismatch(in: $0, expecting: member.name) }
@@ -100,14 +100,14 @@ package final class MemberClient: Peers {
     package func send(
         _ method: HTTPRequest.Method, to member: Member, _ endpoint: String, body: JSONObject? = nil,
         by deadline: Moment
-    ) async throws(HTTPFailure) -> HTTPAnswer {
+    ) async throws(HTTPFailure) -> HTTPClientResponse {
         try await send(method, to: member, as: sender(), endpoint, body: body, by: deadline)
     }
 
     private func send(
         _ method: HTTPRequest.Method, to member: Member, as sender: PeerIdentity?, _ endpoint: String,
         body: JSONObject?, by deadline: Moment
-    ) async throws(HTTPFailure) -> HTTPAnswer {
+    ) async throws(HTTPFailure) -> HTTPClientResponse {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
             throw .cannotConnect("member \(member.name) has published no REST API address")
         }
@@ -144,7 +144,7 @@ package final class MemberClient: Peers {
     }
 
     /// Sends a notification to the coordinator's `POST /citus`.
-    package func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
+    package func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
         let answer = try? await send(
             .post, to: coordinator, as: sender()?.inAnyGroup, "citus", body: notice.json, by: deadline)
         return answer?.status == 200

@@ -5,26 +5,26 @@ import Synchronization
 
 /// Runs `work` in a separate task and waits for it until the deadline. At the deadline, this cancels the task and
 /// returns nil, but the work might continue. Use it for work that can hang on a failed disk, DNS or C code.
-package func abandoning<Value: Sendable>(
-    by deadline: Moment, time: any TimeSource = SystemTime(), _ work: @escaping @Sendable () async -> Value
+package func withDeadline<Value: Sendable>(
+    _ deadline: Moment, time: any TimeSource = SystemTime(), _ work: @escaping @Sendable () async -> Value
 ) async -> Value? {
-    let answer = PendingAnswer<Value>()
-    let task = Task { answer.give(await work()) }
+    let pending = PendingValue<Value>()
+    let task = Task { pending.resolve(await work()) }
     return await withTaskCancellationHandler {
         defer { task.cancel() }
-        return await answer.value(by: deadline, time: time)
+        return await pending.value(by: deadline, time: time)
     } onCancel: {
         task.cancel()
     }
 }
 
 /// A value that is set asynchronously. Any number of tasks can wait for it, each with its own deadline.
-package final class PendingAnswer<Value: Sendable>: Sendable {
+package final class PendingValue<Value: Sendable>: Sendable {
     private struct State {
         var value: Value?
         var waiters: [(number: Int, continuation: CheckedContinuation<Value?, Never>)] = []
         /// The ID of the most recent waiter. IDs keep a late timer from resuming a different waiter.
-        var last = 0
+        var lastWaiterID = 0
     }
 
     private let state = Mutex(State())
@@ -32,7 +32,7 @@ package final class PendingAnswer<Value: Sendable>: Sendable {
     package init() {}
 
     /// Sets the value and resumes all waiting tasks. Later callers receive it immediately.
-    package func give(_ value: Value) {
+    package func resolve(_ value: Value) {
         let waiters = state.withLock { state in
             defer { state.waiters = [] }
             state.value = value
@@ -42,24 +42,24 @@ package final class PendingAnswer<Value: Sendable>: Sendable {
     }
 
     /// The value, or nil if it has not been set yet.
-    package var given: Value? { state.withLock { $0.value } }
+    package var resolvedValue: Value? { state.withLock { $0.value } }
 
     /// Waits for the value. Returns nil if the deadline passes first.
     package func value(by deadline: Moment, time: any TimeSource) async -> Value? {
         var alarm: Alarm?
-        defer { alarm?.callOff() }
+        defer { alarm?.cancel() }
         return await withCheckedContinuation { continuation in
             let (value, number) = state.withLock { state in
-                state.last += 1
-                if state.value == nil { state.waiters.append((state.last, continuation)) }
-                return (state.value, state.last)
+                state.lastWaiterID += 1
+                if state.value == nil { state.waiters.append((state.lastWaiterID, continuation)) }
+                return (state.value, state.lastWaiterID)
             }
             if let value { return continuation.resume(returning: value) }
-            alarm = time.alarm(at: deadline) { [self] in giveUp(number) }
+            alarm = time.alarm(at: deadline) { [self] in timeOut(number) }
         }
     }
 
-    private func giveUp(_ number: Int) {
+    private func timeOut(_ number: Int) {
         let waiter = state.withLock { state in
             state.waiters.firstIndex { $0.number == number }.map { state.waiters.remove(at: $0) }
         }

@@ -5,10 +5,10 @@ import Synchronization
 
 /// Runs every call on a thread immediately. The most recently used thread is reused first, so that surplus threads stay
 /// idle and exit.
-final class BlockingThreads: Sendable {
+final class BlockingThreadPool: Sendable {
     /// The shared pool. Its idle timeout slightly exceeds the default `loop_wait`, so an idle agent creates no new
     /// threads.
-    static let shared = BlockingThreads(patience: .seconds(12))
+    static let shared = BlockingThreadPool(timeout: .seconds(12))
 
     private struct State {
         var work: [@Sendable () -> Void] = []
@@ -17,28 +17,28 @@ final class BlockingThreads: Sendable {
         var count = 0
     }
 
-    private enum Help { case call(DispatchSemaphore), newThread }
+    private enum WorkerAssignment { case wake(DispatchSemaphore), newThread }
 
     private let state = Mutex(State())
-    private let patience: DispatchTimeInterval
+    private let timeout: DispatchTimeInterval
 
     /// Creates a pool whose threads exit after being idle for the given time.
-    init(patience: DispatchTimeInterval) { self.patience = patience }
+    init(timeout: DispatchTimeInterval) { self.timeout = timeout }
 
     var count: Int { state.withLock { $0.count } }
 
     func run(_ body: @escaping @Sendable () -> Void) {
-        let help = state.withLock { state -> Help in
+        let assignment = state.withLock { state -> WorkerAssignment in
             state.work.append(body)
-            if let bell = state.idle.popLast() { return .call(bell) }
+            if let semaphore = state.idle.popLast() { return .wake(semaphore) }
             state.count += 1
             return .newThread
         }
-        switch help {
-        case .call(let bell): bell.signal()
+        switch assignment {
+        case .wake(let semaphore): semaphore.signal()
         case .newThread:
             // The stack is large enough for every blocking call, and its memory is committed only when used.
-            let code = OwnThread.start(name: "blocking", stackBytes: 2 << 20) { self.serve() }
+            let code = DedicatedThread.start(name: "blocking", stackBytes: 2 << 20) { self.runWorker() }
             if code == 0 { return }
             let others = state.withLock { state in
                 state.count -= 1
@@ -50,12 +50,12 @@ final class BlockingThreads: Sendable {
         }
     }
 
-    private func serve() {
-        let bell = DispatchSemaphore(value: 0)
+    private func runWorker() {
+        let semaphore = DispatchSemaphore(value: 0)
         while true {
             let (body, isLast) = state.withLock { state -> ((@Sendable () -> Void)?, Bool) in
                 if !state.work.isEmpty { return (state.work.removeFirst(), false) }
-                state.idle.append(bell)
+                state.idle.append(semaphore)
                 return (nil, state.count == 1)
             }
             if let body {
@@ -64,8 +64,8 @@ final class BlockingThreads: Sendable {
             }
             // The last thread never exits, so that work can continue if the system cannot create threads.
             if isLast {
-                bell.wait()
-            } else if bell.wait(timeout: .now() + patience) == .timedOut, leaves(bell) {
+                semaphore.wait()
+            } else if semaphore.wait(timeout: .now() + timeout) == .timedOut, retire(semaphore) {
                 return
             }
         }
@@ -73,21 +73,21 @@ final class BlockingThreads: Sendable {
 
     /// Removes an idle thread from the pool. Returns false if the thread has just been given work or is the last one,
     /// in which case this waits for its next call.
-    private func leaves(_ bell: DispatchSemaphore) -> Bool {
+    private func retire(_ semaphore: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
-            guard state.count > 1, let place = state.idle.firstIndex(where: { $0 === bell }) else { return false }
-            state.idle.remove(at: place)
+            guard state.count > 1, let index = state.idle.firstIndex(where: { $0 === semaphore }) else { return false }
+            state.idle.remove(at: index)
             state.count -= 1
             return true
         }
-        if !isLeaving { bell.wait() }
+        if !isLeaving { semaphore.wait() }
         return isLeaving
     }
 }
 
 /// Limits the number of concurrent blocking calls and queues the rest in order, so that a failed disk cannot occupy all
 /// threads.
-final class BlockingCalls: Sendable {
+final class BlockingCallLimiter: Sendable {
     private struct State {
         var running = 0
         var waiting: [@Sendable () -> Void] = []
@@ -108,7 +108,7 @@ final class BlockingCalls: Sendable {
             return true
         }
         guard mayRun else { return }
-        BlockingThreads.shared.run { [self] in
+        BlockingThreadPool.shared.run { [self] in
             var next: (@Sendable () -> Void)? = body
             while let body = next {
                 body()

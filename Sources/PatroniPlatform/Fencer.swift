@@ -10,13 +10,13 @@ import SystemPackage
 /// The implementation is in CFencer. The agent only writes a deadline to shared memory, so these methods never wait.
 package final class Fencer: Sendable {
     /// A record that the fencer killed PostgreSQL because the agent had not stopped it.
-    package struct Strike: Sendable, Hashable {
+    package struct KillRecord: Sendable, Hashable {
         package var at: Moment
-        package var processes: Int
+        package var processCount: Int
     }
 
     package let pid: Int32
-    private let page: SharedPage
+    private let page: FencerSharedMemory
     private let process: ProcessHandle
 
     /// Starts a fencer. `directory` is the working directory of PostgreSQL's processes, without symbolic links.
@@ -26,18 +26,18 @@ package final class Fencer: Sendable {
     /// deadline until another is set.
     package static func start(
         guarding directory: FilePath, server: ProcessHandle? = nil
-    ) throws(Errno) -> (Fencer, earlier: Strike?) {
+    ) throws(Errno) -> (Fencer, earlier: KillRecord?) {
         let earlier = predecessors(directory)
         let fencer = try Fencer(directory)
         // The postmaster is set before the deadline, which might already have passed.
         if let server {
-            fencer.guards(server)
+            fencer.setPostmaster(server)
         } else if let known = earlier.compactMap(\.page.server).first {
-            fencer.guards(known)
+            fencer.setPostmaster(known)
         }
-        if let inherited = earlier.compactMap(\.page.openDeadline).min() { fencer.limit(to: inherited) }
+        if let inherited = earlier.compactMap(\.page.pendingDeadline).min() { fencer.setDeadline(inherited) }
         for old in earlier { _ = try? old.process.send(SIGKILL) }
-        return (fencer, earlier.compactMap(\.page.strike).max { $0.at < $1.at })
+        return (fencer, earlier.compactMap(\.page.lastKill).max { $0.at < $1.at })
     }
 
     private init(_ directory: FilePath) throws(Errno) {
@@ -46,7 +46,7 @@ package final class Fencer: Sendable {
         let line = "patroni: fencer: the lease is over and the agent has not stopped PostgreSQL: ended it\n"
         let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }
-        self.page = SharedPage(page)
+        self.page = FencerSharedMemory(page)
         self.pid = pid
         guard let process = ProcessHandle(pid: pid, isOurChild: true) else { throw .noSuchProcess }
         self.process = process
@@ -55,9 +55,9 @@ package final class Fencer: Sendable {
     }
 
     /// Sets the time at which the fencer kills PostgreSQL. Nil removes the deadline.
-    package func limit(to deadline: Moment?) {
+    package func setDeadline(_ deadline: Moment?) {
         let before = page.deadline
-        page.set(deadline)
+        page.setDeadline(deadline)
         // The fencer is woken for every new deadline. It would find a later deadline when the earlier one passes, but
         // after it has enforced a deadline it sleeps indefinitely and would miss the next lease.
         if deadline != nil, deadline != before { _ = try? process.send(cfencer_wake_signal()) }
@@ -65,9 +65,9 @@ package final class Fencer: Sendable {
 
     /// Sets the time from which the agent suspends PostgreSQL. If the fencer sleeps through that time because the whole
     /// host was suspended, it kills PostgreSQL when it wakes up.
-    package func expectHold(from moment: Moment?) {
-        let before = page.heldFrom
-        page.expectHold(from: moment)
+    package func expectSuspension(from moment: Moment?) {
+        let before = page.suspensionTime
+        page.expectSuspension(from: moment)
         // The fencer wakes at the previously set time and then reads a later one, so it needs a signal only for an
         // earlier one or if no wake-up is pending.
         if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
@@ -77,12 +77,12 @@ package final class Fencer: Sendable {
 
     /// Sets the postmaster that the fencer kills, together with all its children regardless of their names and working
     /// directories. Until then, the fencer searches for processes named `postgres` in the directory.
-    package func guards(_ postmaster: ProcessHandle) {
+    package func setPostmaster(_ postmaster: ProcessHandle) {
         // If /proc hides the start time, 0 matches no process and ``seesServer`` is false.
-        guards(SharedPage.Server(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
+        setPostmaster(FencerSharedMemory.Server(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
     }
 
-    func guards(_ server: SharedPage.Server) {
+    func setPostmaster(_ server: FencerSharedMemory.Server) {
         if server == page.server { return }
         page.setServer(server)
         _ = try? process.send(cfencer_wake_signal())
@@ -94,7 +94,7 @@ package final class Fencer: Sendable {
 
     /// Returns the reason why a fencer of this user could not kill the postmaster, or nil if it could. A running fencer
     /// confirms that through ``seesServer``. This call blocks.
-    package static func obstacle(to postmaster: ProcessHandle) -> String? {
+    package static func accessProblem(for postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
             return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
         }
@@ -104,23 +104,23 @@ package final class Fencer: Sendable {
     package var deadline: Moment? { page.deadline }
     /// The most recent kill by the fencer. ``clearLastKill()`` removes it, so that the next agent does not report it
     /// again.
-    package var strike: Strike? { page.strike }
-    package func forgetStrike() { page.forgetStrike() }
-    package var hasEnded: Bool { process.hasExited }
+    package var lastKill: KillRecord? { page.lastKill }
+    package func clearLastKill() { page.clearLastKill() }
+    package var hasExited: Bool { process.hasExited }
 
     /// Clears the deadline and kills the fencer.
-    package func end() {
-        page.set(nil)
+    package func terminate() {
+        page.setDeadline(nil)
         _ = try? process.send(SIGKILL)
     }
 
-    private static func predecessors(_ directory: FilePath) -> [(process: ProcessHandle, page: SharedPage)] {
+    private static func predecessors(_ directory: FilePath) -> [(process: ProcessHandle, page: FencerSharedMemory)] {
         ProcessTable.all().filter { $0.name == "patroni-fencer" }.compactMap { entry in
             guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
             else {
                 return nil
             }
-            return (process, SharedPage(page))
+            return (process, FencerSharedMemory(page))
         }
     }
 }
@@ -129,7 +129,7 @@ package final class Fencer: Sendable {
 ///
 /// `nonisolated(unsafe)` is safe because every access is a single atomic operation in C, and the mapping lives as long
 /// as this object.
-final class SharedPage: Sendable {
+final class FencerSharedMemory: Sendable {
     private nonisolated(unsafe) let page: OpaquePointer
 
     init(_ page: OpaquePointer) { self.page = page }
@@ -142,7 +142,7 @@ final class SharedPage: Sendable {
 
     /// The deadline, unless it has already been enforced. A server that is running after enforcement was started later,
     /// and the deadline does not apply to it.
-    var openDeadline: Moment? {
+    var pendingDeadline: Moment? {
         var processes: Int32 = 0
         guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }
         return deadline
@@ -166,20 +166,20 @@ final class SharedPage: Sendable {
         return answer < 0 ? nil : answer == 1
     }
 
-    func set(_ deadline: Moment?) { cfencer_set_deadline(page, deadline?.nanoseconds ?? .max) }
+    func setDeadline(_ deadline: Moment?) { cfencer_set_deadline(page, deadline?.nanoseconds ?? .max) }
 
-    var heldFrom: Moment? {
+    var suspensionTime: Moment? {
         let nanoseconds = cfencer_suspend_at(page)
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    func expectHold(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
+    func expectSuspension(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
 
-    var strike: Fencer.Strike? {
+    var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0
         let at = cfencer_fenced_at(page, &processes)
-        return processes == 0 ? nil : Fencer.Strike(at: Moment(nanoseconds: at), processes: Int(processes))
+        return processes == 0 ? nil : Fencer.KillRecord(at: Moment(nanoseconds: at), processCount: Int(processes))
     }
 
-    func forgetStrike() { cfencer_acknowledge(page) }
+    func clearLastKill() { cfencer_acknowledge(page) }
 }

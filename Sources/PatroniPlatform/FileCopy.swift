@@ -7,8 +7,8 @@ import SystemPackage
 
 package enum FileCopy {
     /// Creates a file of the same size as `source` and copies its first `count` bytes. The rest of the file is a hole.
-    package static func make(_ path: FilePath, from source: FilePath, first count: Int) throws(FileError) {
-        let input = try FileReading.opened(source)
+    package static func create(_ path: FilePath, from source: FilePath, first count: Int) throws(FileError) {
+        let input = try FileReading.openForReading(source)
         defer { close(input) }
         let output = open(path.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard output >= 0 else { throw FileError("create", path, .last) }
@@ -24,31 +24,31 @@ package enum FileCopy {
     private static func copy(
         _ count: Int, from input: Int32, _ source: FilePath, to output: Int32, _ path: FilePath
     ) throws(FileError) {
-        var left = count
+        var remaining = count
         // The kernel shares the blocks, or at least copies them without going through this process.
-        while left > 0 {
-            let done = cplatform_copy_range(input, output, left)
+        while remaining > 0 {
+            let done = cplatform_copy_range(input, output, remaining)
             if done < 0, errno == EINTR { continue }
             if done < 0, errno == ENOSPC || errno == EDQUOT || errno == EIO { throw FileError("write", path, .last) }
             // An in-kernel copy is not supported between these file systems, so the rest is copied with read and write.
             if done <= 0 { break }
-            left -= done
+            remaining -= done
         }
-        var buffer = [UInt8](repeating: 0, count: min(left, 1 << 20))
-        while left > 0 {
-            let found = read(input, &buffer, min(left, buffer.count))
-            if found < 0, errno == EINTR { continue }
-            if found < 0 { throw FileError("read", source, .last) }
-            if found == 0 { return }
-            try DurableFile.append(buffer[..<found], to: output, path)
-            left -= found
+        var buffer = [UInt8](repeating: 0, count: min(remaining, 1 << 20))
+        while remaining > 0 {
+            let bytesRead = read(input, &buffer, min(remaining, buffer.count))
+            if bytesRead < 0, errno == EINTR { continue }
+            if bytesRead < 0 { throw FileError("read", source, .last) }
+            if bytesRead == 0 { return }
+            try DurableFile.append(buffer[..<bytesRead], to: output, path)
+            remaining -= bytesRead
         }
     }
 }
 
 extension FileReading {
     /// Returns the number of bytes that a file occupies on disk, or 0 if it does not exist.
-    package static func space(of path: FilePath) -> Int {
+    package static func allocatedSize(of path: FilePath) -> Int {
         ((try? status(path, followsLinks: false)) ?? nil).map { Int($0.st_blocks) * 512 } ?? 0
     }
 }

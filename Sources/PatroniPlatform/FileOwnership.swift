@@ -42,9 +42,9 @@ package struct FileSystemSpace: Sendable, Hashable {
     }
 }
 
-extension Machine {
+extension SystemInfo {
     package static var userID: UInt32 { geteuid() }
 
     /// Returns whether this process can write to the path. Returns false if the path does not exist.
-    package static func mayWrite(_ path: FilePath) -> Bool { access(path.string, W_OK) == 0 }
+    package static func isWritable(_ path: FilePath) -> Bool { access(path.string, W_OK) == 0 }
 }

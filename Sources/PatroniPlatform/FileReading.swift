@@ -43,7 +43,7 @@ package enum FileKind: Sendable, Hashable {
 package enum FileReading {
     /// Reads the whole file. Throws if it is larger than `limit`.
     package static func bytes(_ path: FilePath, limit: Int = 1 << 20) throws(FileError) -> [UInt8] {
-        let fd = try opened(path)
+        let fd = try openForReading(path)
         defer { close(fd) }
         return try bytes(of: fd, named: path, limit: limit)
     }
@@ -68,8 +68,8 @@ package enum FileReading {
     }
 
     /// Reads up to `limit` bytes from the end of a file of any size.
-    package static func end(of path: FilePath, atMost limit: Int) throws(FileError) -> [UInt8] {
-        let fd = try opened(path)
+    package static func tail(of path: FilePath, atMost limit: Int) throws(FileError) -> [UInt8] {
+        let fd = try openForReading(path)
         defer { close(fd) }
         let size = lseek(fd, 0, SEEK_END)
         guard size >= 0 else { throw FileError("read", path, .last) }
@@ -78,13 +78,13 @@ package enum FileReading {
 
     /// Reads up to `count` bytes starting at `offset`.
     package static func part(of path: FilePath, from offset: Int, count: Int) throws(FileError) -> [UInt8] {
-        let fd = try opened(path)
+        let fd = try openForReading(path)
         defer { close(fd) }
         return try part(of: fd, named: path, from: offset, count: count)
     }
 
     /// Opens a file for reading. The caller must close the descriptor.
-    static func opened(_ path: FilePath) throws(FileError) -> Int32 {
+    static func openForReading(_ path: FilePath) throws(FileError) -> Int32 {
         let fd = open(path.string, O_RDONLY | O_CLOEXEC)
         guard fd >= 0 else { throw FileError("open", path, .last) }
         return fd
@@ -96,13 +96,13 @@ package enum FileReading {
         var contents = [UInt8](repeating: 0, count: count)
         var filled = 0
         while filled < count {
-            let found = contents[filled...].withUnsafeMutableBytes {
+            let bytesRead = contents[filled...].withUnsafeMutableBytes {
                 pread(fd, $0.baseAddress, $0.count, off_t(offset + filled))
             }
-            if found < 0, errno == EINTR { continue }
-            if found < 0 { throw FileError("read", path, .last) }
-            if found == 0 { break }
-            filled += found
+            if bytesRead < 0, errno == EINTR { continue }
+            if bytesRead < 0 { throw FileError("read", path, .last) }
+            if bytesRead == 0 { break }
+            filled += bytesRead
         }
         return Array(contents[..<filled])
     }
@@ -126,7 +126,7 @@ package enum FileReading {
     }
 
     /// Returns the target of a symbolic link, or nil if the path is not a link.
-    package static func link(_ path: FilePath) -> FilePath? { linkText(path).map { FilePath($0) } }
+    package static func linkTarget(_ path: FilePath) -> FilePath? { linkText(path).map { FilePath($0) } }
 
     /// Returns the target of a symbolic link exactly as it is stored, including repeated and trailing separators.
     package static func linkText(_ path: FilePath) -> String? {
@@ -142,9 +142,9 @@ package enum FileReading {
     }
 
     /// Resolves the symbolic links in the part of the path that exists, and appends the rest unchanged.
-    package static func placeOf(_ path: FilePath) -> FilePath {
+    package static func resolvedPath(_ path: FilePath) -> FilePath {
         if let resolved = realPath(path) { return resolved }
-        return path.parent == path ? path : placeOf(path.parent).appending(path.fileName)
+        return path.parent == path ? path : resolvedPath(path.parent).appending(path.fileName)
     }
 
     /// Returns the type of the entry, or nil if it does not exist. Symbolic links are followed unless `followsLinks` is

@@ -7,7 +7,7 @@ import SystemPackage
 /// File metadata that distinguishes versions of a file without reading it.
 package struct FileStamp: Sendable, Hashable {
     private var device: UInt64
-    private var number: UInt64
+    private var inode: UInt64
     private var size: Int64
     private var seconds: Int
     private var nanoseconds: Int
@@ -17,7 +17,7 @@ package struct FileStamp: Sendable, Hashable {
         var info = stat()
         guard stat(path.string, &info) == 0 else { return nil }
         device = UInt64(info.st_dev)
-        number = UInt64(info.st_ino)
+        inode = UInt64(info.st_ino)
         size = Int64(info.st_size)
         seconds = info.st_mtim.tv_sec
         nanoseconds = info.st_mtim.tv_nsec
@@ -25,7 +25,7 @@ package struct FileStamp: Sendable, Hashable {
 
     /// Returns whether files can be linked and renamed between the two directories, or nil if either is missing. This
     /// call blocks.
-    package static func areOnOneDisk(_ one: FilePath, _ other: FilePath) -> Bool? {
+    package static func areOnSameFileSystem(_ one: FilePath, _ other: FilePath) -> Bool? {
         guard let one = FileStamp(one), let other = FileStamp(other) else { return nil }
         return one.device == other.device
     }

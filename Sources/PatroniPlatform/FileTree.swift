@@ -18,14 +18,14 @@ package enum FileTree {
         switch try FileReading.kind(path, followsLinks: false) {
         case nil: return
         case .directory:
-            try empty(path)
+            try removeContents(path)
             if rmdir(path.string) != 0, errno != ENOENT { throw FileError("remove directory", path, .last) }
         case .file, .link, .other: try DurableFile.remove(path)
         }
     }
 
     /// Removes the contents of a directory but not the directory itself.
-    package static func empty(_ path: FilePath) throws(FileError) {
+    package static func removeContents(_ path: FilePath) throws(FileError) {
         // `remove` never follows links, so nothing outside `path` is affected.
         for name in try FileReading.names(in: path) { try remove(path.appending(name)) }
     }

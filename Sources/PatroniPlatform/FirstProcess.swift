@@ -7,15 +7,15 @@ import SystemPackage
 
 /// Runs as PID 1 and starts the same executable again as a child, which is the agent. They are separate processes
 /// because a process that reaps every child would take the exit statuses of the agent's own subprocesses.
-package struct FirstProcess: Sendable {
+package struct ContainerInit: Sendable {
     /// An agent that is killed sooner than this is not restarted, because the container runtime handles restart backoff
     /// better.
-    static let shortestLife = Duration.seconds(10)
+    static let minimumUptime = Duration.seconds(10)
     /// How long PostgreSQL may take to stop after the agent has exited and left it running, as in maintenance mode.
-    static let patience = Duration.seconds(60)
+    static let shutdownTimeout = Duration.seconds(60)
 
     private let executable: FilePath
-    private let words: [String]
+    private let commandLine: [String]
     private let time: any TimeSource
 
     /// Uses this process's executable and command line.
@@ -23,8 +23,8 @@ package struct FirstProcess: Sendable {
         let this: FilePath = "/proc/self/exe"
         // The real path gives the child the correct process name. /proc/self/exe is the fallback if that path is hidden
         // or deleted.
-        executable = FileReading.link(this).flatMap { FileReading.exists($0) ? $0 : nil } ?? this
-        words = CommandLine.arguments
+        executable = FileReading.linkTarget(this).flatMap { FileReading.exists($0) ? $0 : nil } ?? this
+        commandLine = CommandLine.arguments
         self.time = time
     }
 
@@ -38,12 +38,12 @@ package struct FirstProcess: Sendable {
         /// The agent has received a termination signal.
         case stopping(Agent)
         /// The agent has exited and these postmasters are shutting down. No other process is waited for.
-        case leaving(status: Int32, servers: [Int32])
+        case draining(status: Int32, servers: [Int32])
 
         var agent: Agent? {
             switch self {
             case .running(let agent), .stopping(let agent): agent
-            case .leaving: nil
+            case .draining: nil
             }
         }
     }
@@ -57,15 +57,15 @@ package struct FirstProcess: Sendable {
             signals = try SignalStream.start(ProcessSignal.allCases)
             state = .running(try start())
         } catch {
-            Self.say("the agent can't be started: \(error)")
+            Self.log("the agent can't be started: \(error)")
             return 1
         }
         for await signal in signals {
-            if signal != .childEnded {
+            if signal != .childExited {
                 guard let agent = state.agent else { continue }
                 // The PID cannot be reused until the agent has been reaped.
                 kill(agent.pid, signal.number)
-                if signal.endsTheAgent { state = .stopping(agent) }
+                if signal.terminatesAgent { state = .stopping(agent) }
                 continue
             }
             if let status = reap(&state) { return status }
@@ -75,7 +75,7 @@ package struct FirstProcess: Sendable {
 
     private func start() throws(Errno) -> Agent {
         // The C strings are never freed, because they are needed for the lifetime of this process.
-        let arguments = words.map { strdup($0) } + [nil]
+        let arguments = commandLine.map { strdup($0) } + [nil]
         var pid: Int32 = 0
         let code = arguments.withUnsafeBufferPointer { list in
             list.baseAddress.map { base in
@@ -89,43 +89,43 @@ package struct FirstProcess: Sendable {
     /// Reaps all exited children. Returns an exit status if this process can exit too.
     private func reap(_ state: inout State) -> Int32? {
         while true {
-            if case .leaving(let status, let servers) = state, servers.isEmpty { return status }
+            if case .draining(let status, let servers) = state, servers.isEmpty { return status }
             var status: Int32 = 0
             let pid = waitpid(-1, &status, WNOHANG)
             if pid < 0, errno == EINTR { continue }
             guard pid > 0 else { return nil }
-            if case .leaving(let status, let servers) = state {
-                state = .leaving(status: status, servers: servers.filter { $0 != pid })
+            if case .draining(let status, let servers) = state {
+                state = .draining(status: status, servers: servers.filter { $0 != pid })
             } else if let agent = state.agent, agent.pid == pid {
-                state = agentEnded(agent, signal: status & 0x7F, code: (status >> 8) & 0xFF, state)
+                state = handleAgentExit(agent, signal: status & 0x7F, code: (status >> 8) & 0xFF, state)
             }
         }
     }
 
-    private func agentEnded(_ agent: Agent, signal: Int32, code: Int32, _ state: State) -> State {
-        if signal != 0, case .running = state, time.now - agent.started >= Self.shortestLife {
-            Self.say("the agent was ended by signal \(signal); it is started again and finds PostgreSQL as it is")
+    private func handleAgentExit(_ agent: Agent, signal: Int32, code: Int32, _ state: State) -> State {
+        if signal != 0, case .running = state, time.now - agent.started >= Self.minimumUptime {
+            Self.log("the agent was ended by signal \(signal); it is started again and finds PostgreSQL as it is")
             do throws(Errno) { return .running(try start()) } catch {
-                Self.say("the agent can't be started: \(error)")
+                Self.log("the agent can't be started: \(error)")
             }
         }
         let status = signal == 0 ? code : 128 + signal
-        let left = ProcessTable.children(of: Machine.processID)
-        let servers = left.filter { Self.isPostmaster($0.pid) }
+        let children = ProcessTable.children(of: SystemInfo.processID)
+        let servers = children.filter { Self.isPostmaster($0.pid) }
         // Other processes, such as the background jobs of a script, are terminated with the container.
-        for process in left where !servers.contains(process) { kill(process.pid, SIGTERM) }
+        for process in children where !servers.contains(process) { kill(process.pid, SIGTERM) }
         for server in servers {
-            Self.say("the agent has ended and left PostgreSQL (pid \(server.pid)); asking it for a fast shutdown")
+            Self.log("the agent has ended and left PostgreSQL (pid \(server.pid)); asking it for a fast shutdown")
             kill(server.pid, SIGINT)
         }
         if !servers.isEmpty {
             Task { [time] in
-                await time.sleep(until: time.now + Self.patience)
-                Self.say("PostgreSQL has not stopped within \(Self.patience.wholeSeconds) s; ending without it")
+                await time.sleep(until: time.now + Self.shutdownTimeout)
+                Self.log("PostgreSQL has not stopped within \(Self.shutdownTimeout.wholeSeconds) s; ending without it")
                 exit(status)
             }
         }
-        return .leaving(status: status, servers: servers.map(\.pid))
+        return .draining(status: status, servers: servers.map(\.pid))
     }
 
     /// Returns whether the process's working directory has a postmaster.pid that contains its PID.
@@ -134,14 +134,14 @@ package struct FirstProcess: Sendable {
         return file?.split(separator: "\n").first.flatMap { Int32($0) } == pid
     }
 
-    private static func say(_ text: String) { Output.complain("patroni (process \(Machine.processID)): \(text)") }
+    private static func log(_ text: String) { Output.printError("patroni (process \(SystemInfo.processID)): \(text)") }
 }
 
 extension ProcessSignal {
-    fileprivate var endsTheAgent: Bool {
+    fileprivate var terminatesAgent: Bool {
         switch self {
         case .interrupt, .quit, .terminate: true
-        case .hangUp, .userOne, .userTwo, .childEnded: false
+        case .hangUp, .userOne, .userTwo, .childExited: false
         }
     }
 }

@@ -26,15 +26,15 @@ package enum FullScreen {
 
     /// Enters full-screen mode. The terminal is restored at the latest when the process exits, even if a signal
     /// terminates it.
-    package static func take() throws(Errno) {
+    package static func enter() throws(Errno) {
         let code = cplatform_screen_enter()
         if code != 0 { throw Errno(code) }
     }
 
-    package static func giveBack() { cplatform_screen_restore() }
+    package static func restore() { cplatform_screen_restore() }
 
     /// Returns the raw bytes of one or more key presses, or nil if the terminal was closed.
-    package static func typed() async -> [UInt8]? {
+    package static func readInput() async -> [UInt8]? {
         await offPool {
             var bytes = [UInt8](repeating: 0, count: 64)
             while true {

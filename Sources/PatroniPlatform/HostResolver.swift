@@ -10,10 +10,10 @@ package enum HostResolver {
     package static func addresses(
         of host: String, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> [String] {
-        let answer = PendingAnswer<[String]>()
+        let pending = PendingValue<[String]>()
         // This bypasses the limit of `offPool`, so that a hung name server cannot starve file operations.
-        BlockingThreads.shared.run { answer.give(addresses(of: host)) }
-        return await answer.value(by: deadline, time: time) ?? []
+        BlockingThreadPool.shared.run { pending.resolve(addresses(of: host)) }
+        return await pending.value(by: deadline, time: time) ?? []
     }
 
     /// Returns the addresses in the resolver's order. This call blocks without a timeout.

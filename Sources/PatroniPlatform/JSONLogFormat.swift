@@ -8,11 +8,11 @@ package struct LogFields: Sendable, Equatable {
         /// The attribute name in Python's logging module.
         package var name: String
         /// The key in the JSON output.
-        package var shown: String
+        package var outputName: String
 
-        package init(_ name: String, as shown: String? = nil) {
+        package init(_ name: String, as outputName: String? = nil) {
             self.name = name
-            self.shown = shown ?? name
+            self.outputName = outputName ?? name
         }
     }
 
@@ -33,10 +33,10 @@ package struct LogFields: Sendable, Equatable {
     func line(_ record: LogRecord, dateFormat: String?) -> String {
         var object = JSONObject()
         for field in fields {
-            object[field.shown] =
+            object[field.outputName] =
                 switch record.value(field.name, dateFormat: dateFormat) {
                 case .text(let text): .string(text)
-                case .whole(let number): .int(Int64(number))
+                case .integer(let number): .int(Int64(number))
                 case .real(let number): .double(number)
                 case nil: .null
                 }

@@ -7,9 +7,9 @@ import SystemPackage
 
 /// A thread-safe, rotating line file. The current file and one rotated file hold at most twice `size` bytes. Lines that
 /// cannot be written are dropped, and the error handler is called for the first of consecutive failures.
-package final class LineFile: Sendable {
+package final class RotatingLineFile: Sendable {
     /// The path and the maximum size of one file.
-    package struct Place: Sendable, Hashable {
+    package struct Destination: Sendable, Hashable {
         package var path: FilePath
         package var size: Int
 
@@ -24,8 +24,8 @@ package final class LineFile: Sendable {
 
     private struct State {
         var lines: [Line] = []
-        var place: Place?
-        var lost = 0
+        var destination: Destination?
+        var droppedCount = 0
         /// Whether a thread is writing the queued lines.
         var isWriting = false
     }
@@ -35,38 +35,38 @@ package final class LineFile: Sendable {
     private let file = Mutex(OpenLineFile())
     private let limit: Int
     /// The error handler. It is called on the writer thread, once per series of consecutive failures.
-    private let trouble: @Sendable (String) -> Void
+    private let onError: @Sendable (String) -> Void
 
     /// Creates a file that queues at most `limit` lines. If the destination is nil, lines are dropped.
-    package init(_ place: Place?, limit: Int = 256, trouble: @escaping @Sendable (String) -> Void) {
-        state = Mutex(State(place: place))
+    package init(_ place: Destination?, limit: Int = 256, onError: @escaping @Sendable (String) -> Void) {
+        state = Mutex(State(destination: place))
         self.limit = limit
-        self.trouble = trouble
+        self.onError = onError
     }
 
     /// Changes the destination for subsequent writes.
-    package func use(_ place: Place?) { state.withLock { $0.place = place } }
+    package func setDestination(_ place: Destination?) { state.withLock { $0.destination = place } }
 
     /// Queues a line. The line is dropped if the queue is full or there is no destination.
     package func write(_ line: @escaping Line) {
         let needsThread = state.withLock { state in
-            guard state.place != nil else { return false }
+            guard state.destination != nil else { return false }
             guard state.lines.count < limit else {
-                state.lost += 1
+                state.droppedCount += 1
                 return false
             }
             state.lines.append(line)
             defer { state.isWriting = true }
             return !state.isWriting
         }
-        if needsThread { BlockingThreads.shared.run { self.drain() } }
+        if needsThread { BlockingThreadPool.shared.run { self.drain() } }
     }
 
     /// Waits until all queued lines are written or the deadline passes.
     package func flush(by deadline: Moment) {
         while SystemTime().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
-            OwnThread.pause(.milliseconds(1))
+            DedicatedThread.pause(.milliseconds(1))
         }
     }
 
@@ -80,25 +80,25 @@ package final class LineFile: Sendable {
                     do throws(FileError) { try file.append(text, place) } catch { problem = problem ?? "\(error)" }
                 }
                 if lost > 0 { problem = problem ?? "\(lost) lines came faster than they could be written" }
-                defer { file.isInTrouble = problem != nil }
-                return file.isInTrouble ? nil : problem
+                defer { file.hasReportedError = problem != nil }
+                return file.hasReportedError ? nil : problem
             }
-            if let problem { trouble(problem) }
+            if let problem { onError(problem) }
         }
     }
 
-    private func next() -> ([Line], Place, Int)? {
+    private func next() -> ([Line], Destination, Int)? {
         state.withLock { state in
-            guard let place = state.place, !state.lines.isEmpty else {
+            guard let place = state.destination, !state.lines.isEmpty else {
                 state.lines = []
                 state.isWriting = false
                 return nil
             }
             defer {
                 state.lines = []
-                state.lost = 0
+                state.droppedCount = 0
             }
-            return (state.lines, place, state.lost)
+            return (state.lines, place, state.droppedCount)
         }
     }
 }
@@ -106,16 +106,16 @@ package final class LineFile: Sendable {
 /// The descriptor and state of the current file.
 private final class OpenLineFile {
     /// Whether the previous write failed and has been reported.
-    var isInTrouble = false
-    private var place: LineFile.Place?
+    var hasReportedError = false
+    private var destination: RotatingLineFile.Destination?
     private var descriptor: Int32 = -1
     private var size = 0
     /// Whether the file ends in the middle of a line because of a crash or a full disk.
     private var isTorn = false
 
-    func append(_ line: String, _ place: LineFile.Place) throws(FileError) {
-        if place.path != self.place?.path || !isStillThere { close() }
-        self.place = place
+    func append(_ line: String, _ place: RotatingLineFile.Destination) throws(FileError) {
+        if place.path != self.destination?.path || !isCurrent { close() }
+        self.destination = place
         if descriptor < 0 { try open(place.path) }
         let bytes = Array(((isTorn ? "\n" : "") + line + "\n").utf8)
         if size > 0, size + bytes.count > place.size {
@@ -130,9 +130,9 @@ private final class OpenLineFile {
     }
 
     /// Whether the path still refers to the open file, which is false after a rename or removal.
-    private var isStillThere: Bool {
+    private var isCurrent: Bool {
         var (open, named) = (stat(), stat())
-        guard descriptor >= 0, let path = place?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
+        guard descriptor >= 0, let path = destination?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
         else {
             return false
         }

@@ -64,10 +64,10 @@ struct LogFormat: Sendable {
             if rest.first == "%" {
                 rest.removeFirst()
                 literal.append("%")
-            } else if let (part, behind) = Self.field(rest) {
+            } else if let (part, remainder) = Self.field(rest) {
                 parts += [.literal(literal), part]
                 literal = ""
-                rest = behind
+                rest = remainder
             } else {
                 literal.append("%")
             }
@@ -111,8 +111,8 @@ struct LogFormat: Sendable {
             case .literal(let text): out += text
             case .field(let name, let isLeft, let isZero, let width, let precision):
                 let text = record.value(name, dateFormat: dateFormat).map { self.text(of: $0, precision) } ?? ""
-                let missing = String(repeating: isZero && !isLeft ? "0" : " ", count: max(0, width - text.count))
-                out += isLeft ? text + missing : missing + text
+                let padding = String(repeating: isZero && !isLeft ? "0" : " ", count: max(0, width - text.count))
+                out += isLeft ? text + padding : padding + text
             }
         }
         return out
@@ -138,7 +138,7 @@ struct LogFormat: Sendable {
     private func text(of value: LogRecord.Value, _ precision: Int?) -> String {
         switch value {
         case .text(let text): return precision.map { String(text.prefix($0)) } ?? text
-        case .whole(let number): return String(number)
+        case .integer(let number): return String(number)
         case .real(let number):
             var scale = 1.0
             for _ in 0..<(precision ?? 6) { scale *= 10 }
@@ -153,27 +153,27 @@ struct LogFormat: Sendable {
 extension LogRecord {
     enum Value: Sendable {
         case text(String)
-        case whole(Int)
+        case integer(Int)
         case real(Double)
     }
 
     /// Returns the value of a Python logging attribute, or nil if the name is unknown.
     func value(_ name: String, dateFormat: String?) -> Value? {
         switch name {
-        case "asctime": .text(timeText(dateFormat))
+        case "asctime": .text(formattedTime(dateFormat))
         case "levelname": .text(levelName)
-        case "levelno": .whole(levelNumber)
+        case "levelno": .integer(levelNumber)
         case "message", "msg": .text(message)
         case "name": .text(logger)
         case "pathname": .text(file)
         case "filename": .text(fileName)
         case "module":
             .text(fileName.hasSuffix(".swift") ? String(fileName.dropLast(6)) : fileName)
-        case "lineno": .whole(Int(clamping: line))
+        case "lineno": .integer(Int(clamping: line))
         case "funcName": .text(String(function.prefix { $0 != "(" }))
-        case "process": .whole(Int(getpid()))
+        case "process": .integer(Int(getpid()))
         case "processName": .text("MainProcess")
-        case "thread": .whole(Int(clamping: thread))
+        case "thread": .integer(Int(clamping: thread))
         case "threadName": .text("Thread-\(thread)")
         case "created": .real(Double(time.microseconds) / 1e6)
         case "msecs":
@@ -183,7 +183,7 @@ extension LogRecord {
     }
 
     /// Formats the local time as `2026-11-21 05:00:00,123`, or with `dateFormat` and without milliseconds.
-    private func timeText(_ dateFormat: String?) -> String {
+    private func formattedTime(_ dateFormat: String?) -> String {
         var seconds = time_t(time.secondsSince1970)
         var parts = tm()
         localtime_r(&seconds, &parts)

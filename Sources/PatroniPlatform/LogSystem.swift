@@ -26,7 +26,7 @@ package struct LogOptions: Sendable, Equatable {
 
     package init() {}
 
-    fileprivate var line: @Sendable (LogRecord) -> String {
+    fileprivate var formatter: @Sendable (LogRecord) -> String {
         guard let fields else { return LogFormat(format, dateFormat: dateFormat).line }
         return { [dateFormat] in fields.line($0, dateFormat: dateFormat) }
     }
@@ -74,7 +74,7 @@ final class SharedLog: Sendable {
         state.withLock { state in
             state.root = Self.level(options.level) ?? .info
             state.loggers = options.loggers.compactMapValues(Self.level)
-            state.format = options.line
+            state.format = options.formatter
         }
     }
 
@@ -115,11 +115,11 @@ struct PatroniLogHandler: LogHandler {
     var metadata: Logger.Metadata = [:]
     var metadataProvider: Logger.MetadataProvider?
     /// A level set on the logger itself, which overrides the configuration.
-    var ownLevel: Logger.Level?
+    var levelOverride: Logger.Level?
 
     var logLevel: Logger.Level {
-        get { ownLevel ?? log.level(of: label) }
-        set { ownLevel = newValue }
+        get { levelOverride ?? log.level(of: label) }
+        set { levelOverride = newValue }
     }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {

@@ -65,14 +65,14 @@ final class LogWriter: Sendable {
             defer { state.isWriting = true }
             return !state.isWriting
         }
-        if needsThread { BlockingThreads.shared.run { self.drain() } }
+        if needsThread { BlockingThreadPool.shared.run { self.drain() } }
     }
 
     /// Waits until all queued lines are written or the deadline passes.
     func flush(by deadline: Moment) {
         while SystemTime().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
-            OwnThread.pause(.milliseconds(1))
+            DedicatedThread.pause(.milliseconds(1))
         }
     }
 

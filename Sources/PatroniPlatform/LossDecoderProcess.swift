@@ -18,8 +18,8 @@ package final class LossDecoderProcess: Sendable {
     /// Starts a decoder and returns its output. The output is read on demand, so a slow reader blocks the decoder.
     package static func stream(_ tail: LostTail) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
-            guard let folder = tail.folder else { throw Failure(reason: "the WAL was not kept") }
-            let decoder = try LossDecoderProcess(FilePath(folder))
+            guard let directory = tail.directory else { throw Failure(reason: "the WAL was not kept") }
+            let decoder = try LossDecoderProcess(FilePath(directory))
             return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
         } catch {
             return AsyncStream { continuation in
@@ -31,7 +31,7 @@ package final class LossDecoderProcess: Sendable {
 
     private struct Failure: Error { var reason: String }
 
-    private init(_ folder: FilePath) throws(Failure) {
+    private init(_ directory: FilePath) throws(Failure) {
         guard Self.running.load(ordering: .relaxed) < Self.concurrencyLimit else {
             throw Failure(reason: "could not start the decoder: \(Self.concurrencyLimit) decoders are already running")
         }
@@ -40,7 +40,7 @@ package final class LossDecoderProcess: Sendable {
         do throws(SpawnError) {
             // /proc/self/exe refers to the running version even after the package has been upgraded.
             process = try DetachedProcess.start(
-                "/proc/self/exe", [Self.argument, folder.string], environment: environment,
+                "/proc/self/exe", [Self.argument, directory.string], environment: environment,
                 output: pipe.writing.descriptor)
         } catch { throw Failure(reason: "\(error)") }
         pipe.writing.close()

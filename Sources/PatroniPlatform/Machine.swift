@@ -33,7 +33,7 @@ package struct SystemUser: Sendable, Hashable {
 }
 
 /// Information about this host and this process.
-package enum Machine {
+package enum SystemInfo {
     package static var hostName: String {
         var buffer = [CChar](repeating: 0, count: 256)
         return gethostname(&buffer, buffer.count - 1) == 0 ? String(cString: buffer) : "localhost"
@@ -49,14 +49,14 @@ package enum Machine {
         EnvironmentVariables.value("HOME").map { FilePath($0) } ?? SystemUser.current?.home ?? "/"
     }
 
-    package static var workingDirectory: FilePath { FileReading.link("/proc/self/cwd") ?? "/" }
+    package static var workingDirectory: FilePath { FileReading.linkTarget("/proc/self/cwd") ?? "/" }
 
     /// Returns whether the descriptor refers to a terminal.
     package static func isTerminal(_ descriptor: Int32) -> Bool { isatty(descriptor) == 1 }
 
     /// Finds an executable as the shell does. A name with a slash is used as a path, and any other name is searched for
     /// in PATH.
-    package static func findProgram(_ name: String, searchPath: String? = nil) -> FilePath? {
+    package static func findExecutable(_ name: String, searchPath: String? = nil) -> FilePath? {
         if name.contains("/") { return access(name, X_OK) == 0 ? FilePath(name) : nil }
         let path = searchPath ?? EnvironmentVariables.value("PATH") ?? "/usr/local/bin:/usr/bin:/bin"
         for directory in path.split(separator: ":") {

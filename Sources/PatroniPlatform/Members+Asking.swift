@@ -4,11 +4,11 @@ import PatroniClusterModel
 
 extension [Member] {
     /// Runs the query for every member and returns all results. The closure must enforce its own deadline.
-    package func askAll<Answer: Sendable>(_ ask: @escaping @Sendable (Member) async -> Answer) async -> [MemberName:
+    package func queryAll<Answer: Sendable>(_ query: @escaping @Sendable (Member) async -> Answer) async -> [MemberName:
         Answer]
     {
         await withTaskGroup(of: (MemberName, Answer).self) { group in
-            for member in self { group.addTask { (member.name, await ask(member)) } }
+            for member in self { group.addTask { (member.name, await query(member)) } }
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
     }

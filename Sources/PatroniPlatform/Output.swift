@@ -15,9 +15,9 @@ package enum Output {
     }
 
     /// Writes one line to standard error.
-    package static func complain(_ line: String) { write(line + "\n", to: STDERR_FILENO) }
+    package static func printError(_ line: String) { write(line + "\n", to: STDERR_FILENO) }
 }
 
-extension Machine {
+extension SystemInfo {
     package static var isSuperuser: Bool { geteuid() == 0 }
 }

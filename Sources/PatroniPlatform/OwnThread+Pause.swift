@@ -3,7 +3,7 @@
 import Glibc
 import PatroniSupport
 
-extension OwnThread {
+extension DedicatedThread {
     /// Blocks the calling thread. Call this only on a dedicated thread, never on the cooperative pool.
     package static func pause(_ duration: Duration) {
         usleep(UInt32(clamping: duration.inNanoseconds / 1000))

@@ -11,13 +11,13 @@ import SystemPackage
 ///
 /// The token is task-local. Unlike task cancellation, it can also be checked on other threads, and it includes the time
 /// until which a primary may run.
-package final class Permission: Sendable {
+package final class JobToken: Sendable {
     /// The current task's token. The default token imposes no restrictions.
-    @TaskLocal package static var current = Permission()
+    @TaskLocal package static var current = JobToken()
 
     private struct State {
-        var isCalledOff = false
-        var primaryEnds: Moment?
+        var isCancelled = false
+        var leaseExpiry: Moment?
     }
 
     private let state = Mutex(State())
@@ -25,26 +25,26 @@ package final class Permission: Sendable {
     package init() {}
 
     /// Cancels the job. Cancellation is permanent.
-    package func callOff() { state.withLock { $0.isCalledOff = true } }
+    package func cancel() { state.withLock { $0.isCancelled = true } }
 
     /// Sets the time until which a primary may run on this node. Nil removes the limit.
-    package func limitPrimary(until end: Moment?) { state.withLock { $0.primaryEnds = end } }
+    package func limitPrimary(until end: Moment?) { state.withLock { $0.leaseExpiry = end } }
 
-    package var isCalledOff: Bool { state.withLock { $0.isCalledOff } }
+    package var isCancelled: Bool { state.withLock { $0.isCancelled } }
 
     /// Whether a lease limits how long a primary may run.
-    package var isPrimaryLimited: Bool { state.withLock { $0.primaryEnds != nil } }
+    package var isPrimaryLimited: Bool { state.withLock { $0.leaseExpiry != nil } }
 
     /// Returns whether the lease that allows a primary to run has expired.
-    package func isPrimaryOver(at now: Moment) -> Bool {
-        state.withLock { state in state.primaryEnds.map { $0 <= now } ?? false }
+    package func isLeaseExpired(at now: Moment) -> Bool {
+        state.withLock { state in state.leaseExpiry.map { $0 <= now } ?? false }
     }
 
     /// Returns the reason why the job must not continue, or nil if it may. If `asPrimary` is true, an expired lease is
     /// also a reason.
     package func refusal(at now: Moment, asPrimary: Bool = false) -> String? {
-        if isCalledOff { return "called off" }
-        return asPrimary && isPrimaryOver(at: now) ? "the leader key was lost" : nil
+        if isCancelled { return "called off" }
+        return asPrimary && isLeaseExpired(at: now) ? "the leader key was lost" : nil
     }
 }
 
@@ -53,9 +53,9 @@ package final class Permission: Sendable {
 package func changeOffPool<Value: Sendable>(
     _ path: FilePath, _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(FileError) -> Value {
-    let permission = Permission.current
+    let token = JobToken.current
     return try await offPool { () throws(FileError) -> Value in
-        if permission.isCalledOff { throw FileError("change", path, Errno(ECANCELED)) }
+        if token.isCancelled { throw FileError("change", path, Errno(ECANCELED)) }
         return try body()
     }
 }

@@ -3,17 +3,17 @@
 import Glibc
 
 package enum PortProbe {
-    package enum Answer: Sendable, Hashable {
+    package enum Reachability: Sendable, Hashable {
         case accepted
         /// The connection was refused or timed out.
-        case silent
+        case unreachable
         /// The host name could not be resolved. The value is the resolver's error message.
         case unknownHost(String)
     }
 
     /// Connects and disconnects immediately. `*` means every local address. The timeout applies to each address of the
     /// host.
-    package static func ask(_ host: String, _ port: Int, patience: Duration) -> Answer {
+    package static func probe(_ host: String, _ port: Int, timeout: Duration) -> Reachability {
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -24,13 +24,13 @@ package enum PortProbe {
         defer { freeaddrinfo(list) }
         var next = list
         while let entry = next?.pointee {
-            if accepts(entry, patience) { return .accepted }
+            if accepts(entry, timeout) { return .accepted }
             next = entry.ai_next
         }
-        return .silent
+        return .unreachable
     }
 
-    private static func accepts(_ address: addrinfo, _ patience: Duration) -> Bool {
+    private static func accepts(_ address: addrinfo, _ timeout: Duration) -> Bool {
         let type = address.ai_socktype | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(address.ai_family, type, 0)
         guard descriptor >= 0 else { return false }
@@ -38,7 +38,7 @@ package enum PortProbe {
         if connect(descriptor, address.ai_addr, address.ai_addrlen) == 0 { return true }
         guard errno == EINPROGRESS else { return false }
         var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-        let milliseconds = Int32(clamping: patience.components.seconds * 1000)
+        let milliseconds = Int32(clamping: timeout.components.seconds * 1000)
         guard poll(&waiting, 1, milliseconds) == 1 else { return false }
         var problem: Int32 = 0
         var size = socklen_t(MemoryLayout<Int32>.size)

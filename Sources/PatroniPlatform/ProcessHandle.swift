@@ -21,7 +21,7 @@ package final class ProcessHandle: Sendable {
         var nextWaiter = 0
         var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
         /// The ID of the registration with ``DescriptorMonitor``.
-        var watch: UInt64?
+        var monitorID: UInt64?
     }
 
     /// Returns nil if the process does not exist or is a zombie.
@@ -52,14 +52,14 @@ package final class ProcessHandle: Sendable {
     }
 
     deinit {
-        if let watch = state.withLock({ $0.watch }) { DescriptorWatch.shared.forget(watch) }
+        if let watch = state.withLock({ $0.monitorID }) { DescriptorMonitor.shared.cancel(watch) }
     }
 
     /// Whether the process has exited, even if it is still a zombie.
     package var hasExited: Bool {
         if state.withLock({ $0.hasExited }) { return true }
         guard isGone else { return false }
-        finish()
+        recordExit()
         return true
     }
 
@@ -120,11 +120,11 @@ package final class ProcessHandle: Sendable {
     }
 
     private func startWatching(_ state: inout State) {
-        guard state.watch == nil, let descriptor else { return }
-        state.watch = DescriptorWatch.shared.once(descriptor) { [weak self] in self?.finish() }
+        guard state.monitorID == nil, let descriptor else { return }
+        state.monitorID = DescriptorMonitor.shared.whenReadable(descriptor) { [weak self] in self?.recordExit() }
     }
 
-    private func finish() {
+    private func recordExit() {
         let (waiters, watch) = state.withLock { state in
             if isOurChild, !state.hasExited {
                 var status: Int32 = 0
@@ -133,11 +133,11 @@ package final class ProcessHandle: Sendable {
             state.hasExited = true
             defer {
                 state.waiters.removeAll()
-                state.watch = nil
+                state.monitorID = nil
             }
-            return (Array(state.waiters.values), state.watch)
+            return (Array(state.waiters.values), state.monitorID)
         }
-        if let watch { DescriptorWatch.shared.forget(watch) }
+        if let watch { DescriptorMonitor.shared.cancel(watch) }
         for waiter in waiters { waiter.resume() }
     }
 

@@ -21,7 +21,7 @@ package struct ProcessEntry: Sendable, Hashable {
     /// Whether the process is neither a zombie nor dead.
     package var isAlive: Bool { state != "Z" && state != "X" && state != "x" }
     /// Whether the process is suspended by a signal until it receives SIGCONT.
-    package var isFrozen: Bool { state == "T" }
+    package var isSuspended: Bool { state == "T" }
 }
 
 /// The processes on this host.
@@ -58,7 +58,7 @@ package enum ProcessTable {
     }
 
     /// Returns the working directory, or nil if the process has exited or belongs to another user.
-    package static func workingDirectory(of pid: Int32) -> FilePath? { FileReading.link(FilePath("/proc/\(pid)/cwd")) }
+    package static func workingDirectory(of pid: Int32) -> FilePath? { FileReading.linkTarget(FilePath("/proc/\(pid)/cwd")) }
 
     /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {

@@ -32,31 +32,31 @@ final class ProgramPipes: Sendable {
         (self.output, self.errors) = (output, errors)
     }
 
-    var theirInput: Int32? { input?.theirs.descriptor }
-    var theirOutput: Int32? { output?.writing.descriptor }
-    var theirErrors: Int32? { errors?.writing.descriptor }
+    var childInput: Int32? { input?.theirs.descriptor }
+    var childOutput: Int32? { output?.writing.descriptor }
+    var childErrors: Int32? { errors?.writing.descriptor }
 
     /// Closes this process's copies of the child's pipe ends. The streams cannot reach EOF while they are open.
-    func closeTheirs() {
+    func closeChildEnds() {
         input?.theirs.close()
         output?.writing.close()
         errors?.writing.close()
     }
 
     /// Stops the transfer and discards the remaining output.
-    func giveUp() { stop.signal() }
+    func cancel() { stop.signal() }
 
     /// Transfers data until the subprocess and all processes that inherited its output have closed it.
-    func exchange() async -> (output: String, errors: String) {
-        let texts = await offPool { self.exchangeNow(input: self.input?.ours, until: self.stop.descriptor) }
+    func communicate() async -> (output: String, errors: String) {
+        let texts = await offPool { self.communicateBlocking(input: self.input?.ours, until: self.stop.descriptor) }
         // The pipes are drained in the background, because processes that a script left running would otherwise get
         // SIGPIPE.
-        if isRelayed { Task { await offPool { _ = self.exchangeNow(input: nil, until: -1) } } }
+        if isRelayed { Task { await offPool { _ = self.communicateBlocking(input: nil, until: -1) } } }
         return texts
     }
 
     /// Runs the transfer loop. Returns early if the descriptor `stop` becomes readable.
-    private func exchangeNow(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
+    private func communicateBlocking(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
         var kept: [[UInt8]] = [[], []]
         var rest = input?.text[...] ?? []
         var open = [output?.reading, errors?.reading, inputEnd]
@@ -66,20 +66,20 @@ final class ProgramPipes: Sendable {
                 open[2]?.close()
                 open[2] = nil
             }
-            var waits = open.enumerated().map { place, end in
-                pollfd(fd: end?.descriptor ?? -1, events: Int16(place == 2 ? POLLOUT : POLLIN), revents: 0)
+            var waits = open.enumerated().map { index, end in
+                pollfd(fd: end?.descriptor ?? -1, events: Int16(index == 2 ? POLLOUT : POLLIN), revents: 0)
             }
             waits.append(pollfd(fd: stop, events: Int16(POLLIN), revents: 0))
             if poll(&waits, 4, -1) < 0 { continue }
             if waits[3].revents != 0 { break }
-            for place in 0..<3 where waits[place].revents != 0 {
-                if place == 2 {
+            for index in 0..<3 where waits[index].revents != 0 {
+                if index == 2 {
                     if !write(&rest, to: waits[2].fd) { open[2] = nil }
-                } else if let bytes = read(from: waits[place].fd, &buffer) {
-                    kept[place] += bytes.prefix(limit - kept[place].count)
-                    if isRelayed { relay(bytes, to: place == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
+                } else if let bytes = read(from: waits[index].fd, &buffer) {
+                    kept[index] += bytes.prefix(limit - kept[index].count)
+                    if isRelayed { relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
                 } else {
-                    open[place] = nil
+                    open[index] = nil
                 }
             }
         }

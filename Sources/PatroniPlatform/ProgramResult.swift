@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// The exit status and output of a subprocess.
 package struct ProgramResult: Sendable, Hashable {
-    package enum Ending: Sendable, Hashable, CustomStringConvertible {
+    package enum Termination: Sendable, Hashable, CustomStringConvertible {
         case exited(Int32)
         case signalled(Int32)
 
@@ -16,26 +16,26 @@ package struct ProgramResult: Sendable, Hashable {
         }
     }
 
-    package var ending: Ending
+    package var termination: Termination
     /// The standard output, which is empty unless it was captured. Long output is truncated at the end.
     package var output: String
     package var errorOutput: String
 
-    package init(ending: Ending, output: String, errorOutput: String) {
-        (self.ending, self.output, self.errorOutput) = (ending, output, errorOutput)
+    package init(termination: Termination, output: String, errorOutput: String) {
+        (self.termination, self.output, self.errorOutput) = (termination, output, errorOutput)
     }
 
-    package var isSuccess: Bool { ending == .exited(0) }
+    package var isSuccess: Bool { termination == .exited(0) }
 
     /// A one-line error message: the last line of standard error that is marked as an error, or otherwise its last
     /// line.
-    package var complaint: String {
+    package var errorSummary: String {
         let lines = errorOutput.split(whereSeparator: \.isNewline).map {
             Redaction.text(String($0.drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)))
         }
         let marked = lines.last { line in ["error:", "fatal:", "FATAL:", "PANIC:"].contains { line.contains($0) } }
         // Hint lines such as "Try … --help" do not describe the error.
-        return marked ?? lines.last { !$0.isEmpty && !$0.contains("hint: ") } ?? ending.description
+        return marked ?? lines.last { !$0.isEmpty && !$0.contains("hint: ") } ?? termination.description
     }
 }
 

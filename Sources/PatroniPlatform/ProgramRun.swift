@@ -6,23 +6,23 @@ import SystemPackage
 
 package struct ProgramRun: Sendable {
     /// The time between SIGTERM and SIGKILL (HA-164).
-    static let grace = Duration.seconds(10)
+    static let gracePeriod = Duration.seconds(10)
 
     /// The wait status for exit code 255. An unknown exit status is treated as a failure.
-    private static let unknownEnding: Int32 = 0xff00
+    private static let unknownWaitStatus: Int32 = 0xff00
 
-    let words: [String]
+    let commandLine: [String]
     let environment: [String: String]
     let input: String?
     let output: ProgramOutput
 
-    private var executable: String { words.first ?? "" }
+    private var executable: String { commandLine.first ?? "" }
 
     /// `words` is the executable followed by its arguments. `environment` is added to the environment of this process.
     package init(
-        _ words: [String], environment: [String: String] = [:], input: String? = nil, output: ProgramOutput = .captured
+        _ commandLine: [String], environment: [String: String] = [:], input: String? = nil, output: ProgramOutput = .captured
     ) {
-        (self.words, self.environment, self.input, self.output) = (words, environment, input, output)
+        (self.commandLine, self.environment, self.input, self.output) = (commandLine, environment, input, output)
     }
 
     /// Runs the program until it exits, the deadline passes or the task is cancelled. In the last two cases the program and its
@@ -35,37 +35,37 @@ package struct ProgramRun: Sendable {
             throw .notStarted(executable: executable, reason: "\(Errno.last)")
         }
         let process = try start(pipes)
-        pipes.closeTheirs()
-        let reading = Task { await pipes.exchange() }
+        pipes.closeChildEnds()
+        let reading = Task { await pipes.communicate() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
-            let ending = ProgramResult.Ending(waitStatus: process.exitStatus ?? Self.unknownEnding)
+            let ending = ProgramResult.Termination(waitStatus: process.exitStatus ?? Self.unknownWaitStatus)
             // A process that was killed could not terminate its children. For example, the child of pg_basebackup would
             // keep writing WAL files.
-            if case .signalled = ending { await end(process.pid) }
+            if case .signalled = ending { await killSession(process.pid) }
             // Processes that were deliberately left running can keep the pipes open indefinitely.
-            let patience = min(deadline, SystemTime().now + .seconds(5))
-            if await abandoning(by: patience, { await reading.value }) == nil { pipes.giveUp() }
+            let drainDeadline = min(deadline, SystemTime().now + .seconds(5))
+            if await withDeadline(drainDeadline, { await reading.value }) == nil { pipes.cancel() }
             let texts = await reading.value
-            return ProgramResult(ending: ending, output: texts.output, errorOutput: texts.errors)
+            return ProgramResult(termination: ending, output: texts.output, errorOutput: texts.errors)
         }
         let isCancelled = Task.isCancelled
         // A separate task keeps the caller's cancellation from interrupting the cleanup.
         await Task { await terminate(process) }.value
-        pipes.giveUp()
+        pipes.cancel()
         throw isCancelled ? .cancelled(executable: executable) : .timedOut(executable: executable)
     }
 
     private func start(_ pipes: ProgramPipes) throws(ProgramError) -> ProcessHandle {
-        guard let path = Machine.findProgram(executable) else {
+        guard let path = SystemInfo.findExecutable(executable) else {
             let isThere = executable.contains("/") && FileReading.exists(FilePath(executable))
             let reason = isThere ? "\(Errno(EACCES))" : "there is no such program"
             throw .notStarted(executable: executable, reason: reason)
         }
         do throws(SpawnError) {
             return try DetachedProcess.start(
-                path, Array(words.dropFirst()),
-                environment: EnvironmentVariables.current.merging(environment) { $1 }, input: pipes.theirInput,
-                output: pipes.theirOutput, errorOutput: pipes.theirErrors)
+                path, Array(commandLine.dropFirst()),
+                environment: EnvironmentVariables.current.merging(environment) { $1 }, input: pipes.childInput,
+                output: pipes.childOutput, errorOutput: pipes.childErrors)
         } catch { throw .notStarted(executable: executable, reason: "\(error.cause)") }
     }
 
@@ -73,14 +73,14 @@ package struct ProgramRun: Sendable {
     private func terminate(_ process: ProcessHandle) async {
         if !process.hasExited {
             kill(-process.pid, SIGTERM)
-            _ = await process.waitForExit(by: SystemTime().now + Self.grace)
+            _ = await process.waitForExit(by: SystemTime().now + Self.gracePeriod)
         }
-        await end(process.pid)
+        await killSession(process.pid)
     }
 
     /// Kills all processes of the session and waits for them, so that the caller can safely remove or rewrite their
     /// files.
-    private func end(_ session: Int32) async {
+    private func killSession(_ session: Int32) async {
         let members = await offPool { () -> [ProcessHandle] in
             ProcessTable.session(session).compactMap { ProcessHandle(pid: $0.pid) }
         }
@@ -90,7 +90,7 @@ package struct ProgramRun: Sendable {
     }
 }
 
-extension ProgramResult.Ending {
+extension ProgramResult.Termination {
     /// Decodes a wait status from waitpid(2).
     package init(waitStatus: Int32) {
         let signal = waitStatus & 0x7f

@@ -4,7 +4,7 @@ import Glibc
 
 package enum SecretInput {
     /// Whether standard input is a terminal, so that the user can be prompted.
-    package static var isPossible: Bool { Machine.isTerminal(STDIN_FILENO) }
+    package static var isAvailable: Bool { SystemInfo.isTerminal(STDIN_FILENO) }
 
     /// Reads a line from standard input without echo. Returns nil at EOF. This call blocks.
     package static func readLine() -> String? {

@@ -8,7 +8,7 @@ package final class ServiceManager: Sendable {
     private let path: [UInt8]
     /// The time without a message after which the service manager kills this process, or nil if its watchdog is
     /// disabled.
-    package let watchdog: Duration?
+    package let watchdogTimeout: Duration?
     /// The messages that are queued because the service manager was not reading.
     private let unsent = Mutex<[String]>([])
 
@@ -18,22 +18,22 @@ package final class ServiceManager: Sendable {
             return nil
         }
         // A watchdog that was configured for another process does not apply.
-        let isOurs = environment["WATCHDOG_PID"].map { $0 == String(Machine.processID) } ?? true
+        let isOurs = environment["WATCHDOG_PID"].map { $0 == String(SystemInfo.processID) } ?? true
         let limit = environment["WATCHDOG_USEC"].flatMap { Int64($0) }.flatMap { $0 > 0 && isOurs ? $0 : nil }
-        self.init(socket: socket, watchdog: limit.map { .microseconds($0) })
+        self.init(socket: socket, watchdogTimeout: limit.map { .microseconds($0) })
     }
 
     /// Creates a client for the socket. A name that begins with `@` is in the abstract namespace.
-    package init?(socket: String, watchdog: Duration? = nil) {
+    package init?(socket: String, watchdogTimeout: Duration? = nil) {
         var bytes = Array(socket.utf8)
         guard bytes.count < MemoryLayout.size(ofValue: sockaddr_un().sun_path) else { return nil }
         if bytes.first == UInt8(ascii: "@") { bytes[0] = 0 }
         path = bytes
-        self.watchdog = watchdog
+        self.watchdogTimeout = watchdogTimeout
     }
 
     /// Sends a message without blocking. Undelivered messages are retried in order with the next one.
-    package func tell(_ message: String) {
+    package func notify(_ message: String) {
         unsent.withLock { queue in
             queue.append(message)
             while let next = queue.first {

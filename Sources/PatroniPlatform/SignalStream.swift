@@ -7,7 +7,7 @@ import Glibc
 package enum ProcessSignal: Sendable, Hashable, CaseIterable {
     case hangUp, interrupt, quit, userOne, userTwo, terminate
     /// A child or an adopted orphan has exited.
-    case childEnded
+    case childExited
 
     package var number: Int32 {
         switch self {
@@ -17,7 +17,7 @@ package enum ProcessSignal: Sendable, Hashable, CaseIterable {
         case .userOne: SIGUSR1
         case .userTwo: SIGUSR2
         case .terminate: SIGTERM
-        case .childEnded: SIGCHLD
+        case .childExited: SIGCHLD
         }
     }
 
@@ -58,7 +58,7 @@ package enum SignalStream {
 
     /// Yields the pending signals, and keeps listening until the write end is closed.
     private static func listen(_ reading: Descriptor, _ continuation: AsyncStream<ProcessSignal>.Continuation) {
-        DescriptorWatch.shared.once(reading) {
+        DescriptorMonitor.shared.whenReadable(reading) {
             var bytes = [UInt8](repeating: 0, count: 64)
             let count = read(reading.fd, &bytes, bytes.count)
             if count == 0 { return continuation.finish() }

@@ -11,33 +11,33 @@ package protocol TimeSource: Sendable {
     /// Sleeps until the deadline. Returns early, without an error, if the task is cancelled.
     func sleep(until deadline: Moment) async
     /// Calls the handler at `deadline` unless the alarm is cancelled first. A cancelled alarm can still fire.
-    func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm
+    func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm
 }
 
 /// A cancellable one-shot timer.
 package struct Alarm: Sendable {
-    private let off: @Sendable () -> Void
+    private let cancelHandler: @Sendable () -> Void
 
-    package init(callOff: @escaping @Sendable () -> Void) { off = callOff }
+    package init(onCancel: @escaping @Sendable () -> Void) { cancelHandler = onCancel }
 
-    package func callOff() { off() }
+    package func cancel() { cancelHandler() }
 }
 
 extension TimeSource {
     /// Returns between 0.5 and 1.5 times `delay`, so that members do not act simultaneously.
-    package func spread(_ delay: Duration) -> Duration {
+    package func jittered(_ delay: Duration) -> Duration {
         // The low digits of the clock are random enough. Members on the same host read them at different times.
-        let share = now.nanoseconds / 100 % 1000
-        return delay / 2 + delay * Int(share) / 1000
+        let fraction = now.nanoseconds / 100 % 1000
+        return delay / 2 + delay * Int(fraction) / 1000
     }
 
-    package func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm { sleeper(deadline, ring) }
+    package func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm { taskAlarm(deadline, handler) }
 
     /// Returns an alarm that is implemented as a sleeping task.
-    package func sleeper(_ deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
+    package func taskAlarm(_ deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {
         let task = Task {
             await sleep(until: deadline)
-            ring()
+            handler()
         }
         return Alarm { task.cancel() }
     }
@@ -62,7 +62,7 @@ package struct SystemTime: TimeSource {
     }
 
     /// The CPU time that this process has used.
-    package static var processorTime: Duration {
+    package static var cpuTime: Duration {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
         return .seconds(Int64(time.tv_sec)) + .nanoseconds(Int64(time.tv_nsec))

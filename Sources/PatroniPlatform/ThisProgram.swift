@@ -4,5 +4,5 @@ import CPlatform
 import PatroniSupport
 
 extension ProgramVersion {
-    package static let own = ProgramVersion(build: String(cString: cplatform_build()))
+    package static let current = ProgramVersion(build: String(cString: cplatform_build()))
 }

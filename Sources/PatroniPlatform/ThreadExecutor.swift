@@ -5,7 +5,7 @@ import PatroniSupport
 import Synchronization
 
 /// An operating system thread that runs one closure and exits.
-package enum OwnThread {
+package enum DedicatedThread {
     /// Starts the thread. Returns zero, or an error number if it could not be created.
     @discardableResult
     package static func start(
@@ -52,17 +52,17 @@ package final class ThreadExecutor: SerialExecutor {
             defer { queue.isRunning = true }
             return !queue.isRunning
         }
-        if needsThread { BlockingThreads.shared.run { self.run() } }
+        if needsThread { BlockingThreadPool.shared.run { self.run() } }
     }
 
     /// Traps if called from another thread, because blocking work must never run on the cooperative pool.
     package func preconditionOnThread() {
-        let mine = thread.load(ordering: .relaxed)
-        precondition(mine == Machine.threadID, "blocking work has left its own thread")
+        let executorThread = thread.load(ordering: .relaxed)
+        precondition(executorThread == SystemInfo.threadID, "blocking work has left its own thread")
     }
 
     private func run() {
-        thread.store(Machine.threadID, ordering: .relaxed)
+        thread.store(SystemInfo.threadID, ordering: .relaxed)
         while true {
             let jobs = queue.withLock { queue in
                 defer { queue.jobs.removeAll(keepingCapacity: true) }
@@ -94,10 +94,10 @@ package func offPool<Value: Sendable, Failure: Error>(
 package func offPool<Value: Sendable>(
     by deadline: Moment, time: any TimeSource = SystemTime(), _ body: @escaping @Sendable () -> Value
 ) async -> Value? {
-    let answer = PendingAnswer<Value>()
-    blockingCalls.run { answer.give(body()) }
-    return await answer.value(by: deadline, time: time)
+    let pending = PendingValue<Value>()
+    blockingCalls.run { pending.resolve(body()) }
+    return await pending.value(by: deadline, time: time)
 }
 
 /// The limit ensures that a failed disk cannot occupy the threads that other work needs.
-private let blockingCalls = BlockingCalls(limit: 64)
+private let blockingCalls = BlockingCallLimiter(limit: 64)

@@ -16,7 +16,7 @@ package struct WatchdogDevice: Sendable {
 
     package let path: FilePath
     package let name: String
-    package let takesTimeout: Bool
+    package let supportsSettingTimeout: Bool
     /// Whether the driver claims that the device can be disabled. ``disarm()`` shows whether that is true.
     package internal(set) var canBeStopped: Bool
     /// The number of seconds that the device waits for the next ``keepAlive()``.
@@ -27,7 +27,7 @@ package struct WatchdogDevice: Sendable {
     /// Returns the reason why `path` cannot be opened, as far as that can be determined without arming the device.
     package static func problem(with path: FilePath) -> String? {
         if !FileReading.exists(path) { return "\(path) is not there" }
-        return Machine.mayWrite(path) ? nil : "this user may not write to \(path)"
+        return SystemInfo.isWritable(path) ? nil : "this user may not write to \(path)"
     }
 
     package init(opening path: FilePath, as driver: Driver) throws(FileError) {
@@ -36,7 +36,7 @@ package struct WatchdogDevice: Sendable {
         guard descriptor >= 0 else { throw FileError("open", path, .last) }
         do throws(FileError) {
             let found = try Self.describe(descriptor, path, driver)
-            (name, takesTimeout, canBeStopped) = (found.name, found.takesTimeout, found.canBeStopped)
+            (name, supportsSettingTimeout, canBeStopped) = (found.name, found.takesTimeout, found.canBeStopped)
             timeout = try driver == .testing ? 60 : Self.timeout(descriptor, path)
         } catch {
             // A file that is not a watchdog device must not be written to.
@@ -65,7 +65,7 @@ package struct WatchdogDevice: Sendable {
 
     /// Stops the countdown and keeps the device open. Returns false if that is impossible, as with a driver loaded with
     /// `nowayout`. Closing such a device resets the host.
-    package func endsCounting() -> Bool {
+    package func disarm() -> Bool {
         switch driver {
         case .testing: return canBeStopped
         case .linux:

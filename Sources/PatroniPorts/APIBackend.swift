@@ -11,7 +11,7 @@ package protocol APIBackend: Sendable {
     /// Queries the status of PostgreSQL within two seconds, independently of the HA loop.
     func readServer() async -> ServerReading
     /// Probes whether a new client can write. Returns nil if this member is not a primary.
-    func tryWriting(_ kind: WriteTrialKind) async -> WriteReport?
+    func probeWrite(_ kind: WriteProbeKind) async -> WriteReport?
     /// Returns this member's recent flight record entries.
     func flightLog() async -> FlightLog
 
@@ -25,7 +25,7 @@ package protocol APIBackend: Sendable {
 
     // MARK: DCS
 
-    func readCluster() async throws(StoreFailure) -> Cluster
+    func readCluster() async throws(DCSError) -> Cluster
     /// A nil version writes unconditionally.
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome
     /// A nil request clears the key. A nil version writes unconditionally.
@@ -55,23 +55,23 @@ package protocol APIBackend: Sendable {
 
     /// Checks whether this member can be upgraded to a new major version of PostgreSQL. It changes nothing and takes a
     /// few seconds.
-    func examine(_ question: UpgradeQuestion) async -> UpgradeReport
+    func checkUpgrade(_ request: UpgradeRequest) async -> UpgradeReport
 
     /// Handles a notification from a Citus worker's primary. This member is the coordinator.
-    func take(_ notice: CitusNotice) async
+    func handle(_ notice: CitusNotice) async
 
     /// Simulates a primary failure for a drill, until another member is the leader. Returns nil on success, or
     /// otherwise the reason for refusing.
-    func playDead() async -> String?
+    func simulateFailure() async -> String?
 
     /// Handles a primary's request to continue without the DCS.
-    func failsafe(_ notice: FailsafeNotice) async -> FailsafeAnswer
+    func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent
     /// Handles a heartbeat from the leader. `version` is the stamp of the takeover list that the leader relies on.
-    func heartbeat(of leader: MemberName, on version: KeyVersion?) async -> HeartbeatAnswer
+    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse
     /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
-    func farewell(of leader: MemberName) async
+    func handleStepDown(of leader: MemberName) async
     /// Returns the leader that this member can reach, or nil if there is none.
-    func heardLeader() async -> MemberName?
+    func reachableLeader() async -> MemberName?
 }
 
 /// The outcome of an immediate restart (API-167, API-168).
@@ -79,11 +79,11 @@ package enum RestartOutcome: Sendable, Hashable {
     case restarted
     /// The restart did not happen. The message is for the client, such as "restart conditions are not satisfied",
     /// "postgres is still starting" or "restart failed".
-    case notDone(String)
+    case notRestarted(String)
 }
 
 /// The body of `POST /failsafe` (API-179).
-package struct FailsafeNotice: Sendable, Hashable {
+package struct FailsafeRequest: Sendable, Hashable {
     package var name: MemberName
     package var connectionURL: String?
     package var apiURL: String?
@@ -121,7 +121,7 @@ package struct FailsafeNotice: Sendable, Hashable {
 }
 
 /// This member's response to a failsafe request (API-180, API-181, API-203).
-package enum FailsafeAnswer: Sendable, Hashable {
+package enum FailsafeConsent: Sendable, Hashable {
     /// The primary can continue. The values are this member's LSN and how long it promises not to take over.
     case accepted(LSN?, for: Duration)
     /// The primary must not continue, because that could cause split-brain.

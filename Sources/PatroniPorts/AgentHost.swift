@@ -11,24 +11,24 @@ import SystemPackage
 package protocol AgentHost: Sendable {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration
     /// Saves the dynamic configuration next to the data. Returns an error message if that fails.
-    func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String?
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String?
     /// Saves a standby's seal next to the data. Returns an error message if that fails.
-    func keep(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
+    func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
-    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal?
+    func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal?
     /// Saves the lease for this member's next agent, or removes it if the value is nil. Returns false if that fails.
-    func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
-    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote?
+    func save(_ lease: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
+    func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
     /// Saves a marker next to the data that the cluster has had other members. Returns an error message if that fails.
-    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
-    func hasHadOthers(in directory: FilePath) async -> Bool
+    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
+    func hasHadOtherMembers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }
     /// Notifies the service manager of the new phase, without blocking.
     func enter(_ phase: ServicePhase)
     /// Updates the credentials for the DCS and the other members from the configuration, without blocking.
-    func renewLogins(_ configuration: AgentConfiguration)
+    func updateCredentials(_ configuration: AgentConfiguration)
 }
 
 /// The agent's lifecycle phase, as reported to a service manager.
@@ -38,7 +38,7 @@ package enum ServicePhase: Sendable {
 
 /// Receives an agent's decisions and lease changes as they happen, for flight records and the simulator's invariant
 /// checks.
-package protocol AgentWitness: Sendable {
-    func decided(_ verdict: Verdict, in turn: Turn)
-    func believes(in lease: Lease)
+package protocol AgentObserver: Sendable {
+    func didDecide(_ verdict: Verdict, in cycle: Cycle)
+    func didUpdateLease(to lease: Lease)
 }

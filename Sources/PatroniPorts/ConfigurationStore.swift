@@ -8,39 +8,39 @@ import PatroniSupport
 ///
 /// Every call returns by its deadline, regardless of the servers. A missing response is reported as `unknown` or as a
 /// ``StoreFailure``, and never as a rejection. Waiting does not block a thread.
-package protocol ConfigurationStore: Sendable {
+package protocol DCSClient: Sendable {
     /// The name of the backend's section in the configuration, such as `etcd3` or `embedded`.
     var kind: String { get }
-    var abilities: StoreAbilities { get }
+    var capabilities: DCSCapabilities { get }
 
     /// Reads all of the cluster's keys as one consistent view that includes this member's own writes. It can come from
     /// a watch cache and lack other members' latest writes, which is enough for an HA cycle that makes no leadership
     /// decision.
-    func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster
+    func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster
     /// Reads the cluster from the DCS servers, including every acknowledged write. Every leadership decision requires
     /// this read.
-    func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster
+    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster
 
     // MARK: Leader lock
 
     /// Acquires the leader lock if it is free. It also succeeds if this member already holds the lock.
-    func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer
+    func acquireLeader(by deadline: Moment) async -> LeaderLockResponse
     /// Renews the leader lock for another `ttl`. A lock under an earlier session of this member is taken over. A
     /// missing lock results in `lostTo(nil)`, because another member might have been the leader since.
     ///
     /// If the backend has the `statusInLeaderObject` capability, `status` is stored in the same write. Other backends
     /// store it in ``writeStatus(_:by:)``.
-    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer
+    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse
     /// Releases the leader lock if this member holds it. If `position` is given, the status is written first (DCS-049).
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome
     /// Writes `/sync` if it has the given version, and takes the leader lock from any holder. Without the
     /// `transactions` capability the lock is written second, and might be missing if the result is `unknown`.
-    func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderKeyAnswer
+    func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse
     /// Takes over through the `successors` key. Without the `transactions` capability an election can happen between
     /// the two writes, so the leader lock is taken only from `leader`.
-    func succeed(
-        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer
+    func takeOver(
+        from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderLockResponse
 
     // MARK: Member and leader keys
 
@@ -92,33 +92,33 @@ package protocol ConfigurationStore: Sendable {
 
     /// Yields changes until the client is closed. After a lost connection the stream resumes automatically and yields
     /// `eventsMissed`, which requires a fresh read.
-    var changes: AsyncStream<StoreChange> { get }
+    var changes: AsyncStream<DCSChange> { get }
     /// Applies new timings from the dynamic configuration. Keys get the new `ttl` at their next renewal.
-    func use(_ timings: StoreTimings) async
+    func apply(_ timings: DCSTimings) async
     /// Closes all streams and connections. The session is left to expire.
     func close() async
 }
 
-extension ConfigurationStore {
-    package func renewLeader(by deadline: Moment) async -> LeaderKeyAnswer {
+extension DCSClient {
+    package func renewLeader(by deadline: Moment) async -> LeaderLockResponse {
         await renewLeader(reporting: nil, by: deadline)
     }
 }
 
 /// Features that only some DCS backends have.
-package struct StoreAbilities: OptionSet, Sendable, Hashable {
+package struct DCSCapabilities: OptionSet, Sendable, Hashable {
     package let rawValue: Int
 
     package init(rawValue: Int) { self.rawValue = rawValue }
 
     /// Several keys can be changed atomically.
-    package static let transactions = StoreAbilities(rawValue: 1)
+    package static let transactions = DCSCapabilities(rawValue: 1)
     /// The leader's status is stored in the same object as the leader lock.
-    package static let reportBesideLeader = StoreAbilities(rawValue: 2)
+    package static let statusInLeaderObject = DCSCapabilities(rawValue: 2)
 }
 
 /// A change to the cluster's keys or to the session.
-package enum StoreChange: Sendable, Hashable {
+package enum DCSChange: Sendable, Hashable {
     /// The leader lock was acquired, transferred or removed.
     case leader(MemberName?)
     case configuration
@@ -132,5 +132,5 @@ package enum StoreChange: Sendable, Hashable {
     /// The plan of a major upgrade changed.
     case upgrade
     /// The stream was interrupted, so any key might have changed.
-    case missedSome
+    case eventsMissed
 }

@@ -6,12 +6,12 @@ import PatroniDiagnostics
 package protocol FlightRecording: Sendable {
     func write(_ entry: FlightEntry)
     /// Returns the entries from earlier runs, oldest first. Reading them can be slow, and nothing has to wait for it.
-    func earlier() async -> [FlightEntry]
+    func earlierEntries() async -> [FlightEntry]
 }
 
 /// Discards all entries. It is used in tests, in the simulator and when the flight record is disabled.
 package struct NoFlightRecord: FlightRecording {
     package init() {}
     package func write(_ entry: FlightEntry) {}
-    package func earlier() async -> [FlightEntry] { [] }
+    package func earlierEntries() async -> [FlightEntry] { [] }
 }

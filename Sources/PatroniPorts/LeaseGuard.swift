@@ -10,22 +10,22 @@ package protocol LeaseGuard: Sendable {
     func allowWrites(until end: Moment?)
     /// Sets the deadline for a guard that can only reset the host. Unlike ``allowWrites(until:)``, it also applies to a
     /// primary that no other member could replace, and it is nil as soon as no write is possible.
-    func leads(until end: Moment?)
+    func setWatchdogDeadline(_ end: Moment?)
     /// Announces when the agent will suspend PostgreSQL unless it sets a later time first. A host that is frozen past
     /// that time must not continue to write when it resumes.
-    func holdsWrites(from moment: Moment?)
+    func setSuspensionDeadline(_ moment: Moment?)
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
     /// Why this member must not be promoted, or nil if it can be. It is checked just before a promotion and can block
     /// briefly.
     var obstacle: String? { get async }
     /// Why even a running primary must step down, or nil if it can continue.
-    var defect: String? { get }
+    var failureReason: String? { get }
     /// Returns the fencing event since the last call, or nil if there was none.
-    func newStrike() -> GuardStrike?
+    func takeFencingEvent() -> FencingEvent?
     /// A short status for operators, or nil if there is nothing to report.
     var summary: String? { get }
-    func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings)
+    func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings)
 }
 
 package enum Fencing {
@@ -36,7 +36,7 @@ package enum Fencing {
 }
 
 /// Records that a guard terminated PostgreSQL.
-package struct GuardStrike: Sendable, Hashable {
+package struct FencingEvent: Sendable, Hashable {
     package var at: Moment
     package var processes: Int
 
@@ -47,15 +47,15 @@ package struct GuardStrike: Sendable, Hashable {
 }
 
 /// A guard that does nothing, so that only the agent enforces the lease.
-package struct Unguarded: LeaseGuard {
+package struct NoLeaseGuard: LeaseGuard {
     package init() {}
     package func allowWrites(until end: Moment?) {}
     package var obstacle: String? { nil }
-    package func newStrike() -> GuardStrike? { nil }
-    package func leads(until end: Moment?) {}
-    package func holdsWrites(from moment: Moment?) {}
+    package func takeFencingEvent() -> FencingEvent? { nil }
+    package func setWatchdogDeadline(_ end: Moment?) {}
+    package func setSuspensionDeadline(_ moment: Moment?) {}
     package var hasFencer: Bool { false }
-    package var defect: String? { nil }
+    package var failureReason: String? { nil }
     package var summary: String? { nil }
-    package func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
+    package func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }

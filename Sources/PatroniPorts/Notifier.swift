@@ -5,13 +5,13 @@ import PatroniDiagnostics
 
 /// Sends notifications. Sending never blocks and never fails.
 package protocol Notifier: Sendable {
-    func tell(_ notice: Notice)
-    func follow(_ settings: NotificationSettings)
+    func send(_ notice: Notice)
+    func apply(_ settings: NotificationSettings)
 }
 
 /// Discards all notifications.
 package struct NoNotifier: Notifier {
     package init() {}
-    package func tell(_ notice: Notice) {}
-    package func follow(_ settings: NotificationSettings) {}
+    package func send(_ notice: Notice) {}
+    package func apply(_ settings: NotificationSettings) {}
 }

@@ -5,32 +5,32 @@ import PatroniHA
 import PatroniSupport
 
 /// Sends requests directly to the other members, without using the DCS.
-package protocol Peers: Sendable {
+package protocol PeerClient: Sendable {
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus]
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool
     /// Returns the members that report that they can still reach the leader.
-    func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
+    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
     /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON?
     /// Sends the leader's heartbeat to a member, with the stamp of the takeover list that the leader relies on. Returns
     /// nil if there is no response.
-    func heartbeat(
+    func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatAnswer?
+    ) async -> HeartbeatResponse?
     /// Notifies the members that this leader has stopped PostgreSQL and is releasing the leader lock.
-    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async
+    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async
     /// Notifies the Citus coordinator's leader of a change to a worker's primary. Returns false if there is no
     /// response.
-    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool
+    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool
     /// Requests consent from all `peers` (name to REST API address) for the primary to continue without the DCS,
     /// retrying unreachable ones. Returns one reply per member by the deadline.
-    func failsafe(
-        _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
+    func requestFailsafeConsent(
+        _ notice: FailsafeRequest, to peers: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply]
 }
 
 /// The HTTP encoding of a heartbeat response.
-extension HeartbeatAnswer {
+extension HeartbeatResponse {
     /// The header with the number of milliseconds for which the member promises not to take over.
     package static let promiseHeader = "promise"
     package static let sealedText = "Sealed"

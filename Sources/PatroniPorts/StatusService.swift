@@ -6,5 +6,5 @@ import PatroniConfiguration
 package protocol StatusService: Sendable {
     /// Applies changed settings, and reloads certificates that were replaced in place. On failure, the API keeps its
     /// old settings and the error message is returned.
-    func follow(_ settings: RestAPISettings) async -> String?
+    func reconfigure(_ settings: RestAPISettings) async -> String?
 }

@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-package struct StoreTimings: Sendable, Hashable {
+package struct DCSTimings: Sendable, Hashable {
     package var ttl: Duration
     package var loopWait: Duration
     package var retryTimeout: Duration

@@ -3,17 +3,17 @@
 import PatroniSupport
 
 extension JSON {
-    init(words: [String]) { self = .array(words.map(JSON.string)) }
+    init(strings: [String]) { self = .array(strings.map(JSON.string)) }
 
-    init(texts: [String: String]) {
-        self = .object(JSONObject(texts.sorted { $0.key < $1.key }.map { ($0.key, JSON.string($0.value)) }))
+    init(stringDictionary: [String: String]) {
+        self = .object(JSONObject(stringDictionary.sorted { $0.key < $1.key }.map { ($0.key, JSON.string($0.value)) }))
     }
 }
 
 extension JSON? {
-    var words: [String] { (self?.array ?? []).compactMap(\.string) }
+    var stringArray: [String] { (self?.array ?? []).compactMap(\.string) }
 
-    var texts: [String: String] {
+    var stringDictionary: [String: String] {
         Dictionary((self?.object?.pairs ?? []).map { ($0.key, $0.value.string ?? "") }) { $1 }
     }
 }

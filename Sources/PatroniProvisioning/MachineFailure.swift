@@ -4,7 +4,7 @@ import PatroniPlatform
 import PatroniSupport
 
 /// An error whose description states the problem and how to fix it.
-struct MachineFailure: Error, Sendable, Equatable, CustomStringConvertible {
+struct NodeError: Error, Sendable, Equatable, CustomStringConvertible {
     var description: String
     /// Whether a retry would fail in the same way.
     var isFinal: Bool
@@ -15,19 +15,19 @@ struct MachineFailure: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// Runs `body` and converts any error to this type, keeping its description.
-    static func catching<Value>(_ body: () throws -> Value) throws(MachineFailure) -> Value {
-        do { return try body() } catch { throw MachineFailure("\(error)") }
+    static func catching<Value>(_ body: () throws -> Value) throws(NodeError) -> Value {
+        do { return try body() } catch { throw NodeError("\(error)") }
     }
 }
 
 /// Repeats `attempt` until it succeeds. Throws its last error if that is final or the time limit has passed.
-func eventually<Value>(
-    within limit: Duration, _ attempt: () async throws(MachineFailure) -> Value
-) async throws(MachineFailure) -> Value {
+func retrying<Value>(
+    within limit: Duration, _ attempt: () async throws(NodeError) -> Value
+) async throws(NodeError) -> Value {
     let time = SystemTime()
     let deadline = time.now + limit
     while true {
-        do throws(MachineFailure) { return try await attempt() } catch {
+        do throws(NodeError) { return try await attempt() } catch {
             if error.isFinal || time.now >= deadline || Task.isCancelled { throw error }
         }
         await time.sleep(until: time.now + .milliseconds(300))

@@ -13,7 +13,7 @@ struct MaintenanceDaemon {
     private enum Job: Hashable { case certificates, witnessCertificates, etcd }
 
     private let host: Host
-    private let machine: MachineRecord
+    private let node: NodeRecord
     private let certificates: NodeCertificates
     private let log = Logger(label: "patroni.care")
     private var renewal: WitnessRenewal
@@ -21,13 +21,13 @@ struct MaintenanceDaemon {
     private var notBefore: [Job: Moment] = [:]
     /// The most recent error of each job, until the job succeeds.
     private var failures: [Job: String] = [:]
-    private var loggedTroubles: [String] = []
+    private var loggedProblems: [String] = []
     private var etcdProcess: Int32?
 
-    init(_ host: Host, _ machine: MachineRecord) {
+    init(_ host: Host, _ node: NodeRecord) {
         self.host = host
-        self.machine = machine
-        certificates = NodeCertificates(host: host, node: machine)
+        self.node = node
+        certificates = NodeCertificates(host: host, node: node)
         renewal = WitnessRenewal(certificates)
         signer = WitnessSigner(host)
     }
@@ -36,10 +36,10 @@ struct MaintenanceDaemon {
         var admin: EtcdAdmin?
         var seeds: [String] = []
         while !Task.isCancelled {
-            await attempt(.certificates) { daemon throws(MachineFailure) in try await daemon.renewCertificates() }
-            if machine.runsEtcd {
-                let known = StoreFile(layout: host.layout).urls
-                if admin == nil || known != seeds { (admin, seeds) = (try? EtcdAdmin(host, machine), known) }
+            await attempt(.certificates) { daemon throws(NodeError) in try await daemon.renewCertificates() }
+            if node.runsEtcd {
+                let known = EtcdEndpointsFile(layout: host.layout).urls
+                if admin == nil || known != seeds { (admin, seeds) = (try? EtcdAdmin(host, node), known) }
             }
             if let admin { await maintainEtcd(admin) } else { publishMetrics(nil) }
             await host.time.sleep(until: host.time.now + Self.interval)
@@ -47,32 +47,32 @@ struct MaintenanceDaemon {
     }
 
     /// Runs a job unless a command is modifying the node. A job that fails is retried after a minute.
-    private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(MachineFailure) -> Void) async {
-        guard notBefore[job].map({ host.time.now >= $0 }) ?? true, let lock = MachineLock(host.layout.lock) else {
+    private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(NodeError) -> Void) async {
+        guard notBefore[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lock) else {
             return
         }
         defer { lock.release() }
-        do throws(MachineFailure) {
+        do throws(NodeError) {
             try await work(&self)
             failures[job] = nil
         } catch {
             log.error("\(error)")
-            failures[job] = "A patroni-care job on \(machine.name) failed, and is retried every minute: \(error)"
+            failures[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
             notBefore[job] = host.time.now + .seconds(60)
         }
     }
 
-    private func renewCertificates() async throws(MachineFailure) {
+    private func renewCertificates() async throws(NodeError) {
         // etcd and the agent detect new files, but PostgreSQL needs a reload. The marker keeps that pending if this
         // process fails.
-        let marker = FilePath(EtcdReport.path(scope: machine.scope)).parent.appending("reload-pending")
+        let marker = FilePath(EtcdReport.path(scope: node.scope)).parent.appending("reload-pending")
         if try certificates.isRenewalDue() {
-            if machine.role != .witness || CertificateAuthority(host: host).hasKey {
+            if node.role != .witness || CertificateAuthority(host: host).hasKey {
                 try OwnedFile.write(marker, "", for: .owner)
                 try await certificates.renew()
                 log.info("renewed this machine's certificates")
             } else if certificates.earliestExpiry <= host.time.wallTime {
-                throw MachineFailure(
+                throw NodeError(
                     "the certificate of this witness is missing or has expired; if the clock is correct, remove the "
                         + "witness from the cluster and join it again")
             }
@@ -82,55 +82,55 @@ struct MaintenanceDaemon {
         try OwnedFile.remove(marker)
     }
 
-    private mutating func exchangeCertificates(_ keys: MaintenanceKeys, _ survey: EtcdSurvey)
-        async throws(MachineFailure)
+    private mutating func exchangeCertificates(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus)
+        async throws(NodeError)
     {
-        if machine.role == .witness {
+        if node.role == .witness {
             if try await renewal.advance(keys) { log.info("installed a certificate signed by a database node") }
         } else {
-            for name in try await signer.signRequests(keys, survey) { log.info("signed a certificate for \"\(name)\"") }
+            for name in try await signer.signRequests(keys, etcdStatus) { log.info("signed a certificate for \"\(name)\"") }
         }
     }
 
     private mutating func maintainEtcd(_ admin: EtcdAdmin) async {
-        var report = EtcdReport(at: host.time.wallTime, summary: "etcd: no member answers \(machine.name).")
-        let survey: EtcdSurvey
-        do throws(MachineFailure) { survey = try await admin.survey() } catch {
-            report.troubles = ["\(error). Look at patroni-etcd on each machine."]
+        var report = EtcdReport(at: host.time.wallTime, summary: "etcd: no member answers \(node.name).")
+        let etcdStatus: EtcdClusterStatus
+        do throws(NodeError) { etcdStatus = try await admin.clusterStatus() } catch {
+            report.problems = ["\(error). Look at patroni-etcd on each machine."]
             publish(report)
             return publishMetrics(nil)
         }
-        let keys = (try? admin.voter(in: survey)).map { MaintenanceKeys(admin: admin, url: $0) }
-        var statuses = [machine.name: NodeStatus(certificates)]
+        let keys = (try? admin.healthyVoterURL(in: etcdStatus)).map { MaintenanceKeys(admin: admin, url: $0) }
+        var statuses = [node.name: NodeStatus(certificates)]
         if let keys {
-            statuses = await NodeStatus(certificates).exchange(as: machine.name, among: survey, keys)
-            report.departed = (try? await admin.departed(keys.url)) ?? []
+            statuses = await NodeStatus(certificates).exchange(as: node.name, among: etcdStatus, keys)
+            report.departed = (try? await admin.departedNodes(keys.url)) ?? []
         }
-        let condition = EtcdCondition(
-            survey: survey, address: machine.address, quota: EtcdSettings(layout: host.layout).quota,
-            installed: await replacedProgram(), availableSpace: statuses.mapValues(\.availableSpace))
-        (report.summary, report.troubles) = (condition.summary, condition.troubles)
+        let health = EtcdHealth(
+            clusterStatus: etcdStatus, address: node.address, quota: EtcdSettings(layout: host.layout).quota,
+            installedVersion: await replacementVersion(), availableSpace: statuses.mapValues(\.availableSpace))
+        (report.summary, report.problems) = (health.summary, health.problems)
         publish(report)
-        publishMetrics(survey, statuses)
-        await attempt(.etcd) { daemon throws(MachineFailure) in try await daemon.carryOut(condition, admin) }
+        publishMetrics(etcdStatus, statuses)
+        await attempt(.etcd) { daemon throws(NodeError) in try await daemon.performMaintenance(health, admin) }
         guard let keys else { return }
-        await attempt(.witnessCertificates) { daemon throws(MachineFailure) in
-            try await daemon.exchangeCertificates(keys, survey)
+        await attempt(.witnessCertificates) { daemon throws(NodeError) in
+            try await daemon.exchangeCertificates(keys, etcdStatus)
         }
     }
 
-    private func carryOut(_ condition: EtcdCondition, _ admin: EtcdAdmin) async throws(MachineFailure) {
-        try condition.upgradePath?.record(host.layout, isComplete: condition.survey.isWhole)
+    private func performMaintenance(_ health: EtcdHealth, _ admin: EtcdAdmin) async throws(NodeError) {
+        try health.upgradePath?.record(host.layout, isComplete: health.clusterStatus.isFullyHealthy)
         // The reload makes the agent query etcd's members immediately.
-        if try StoreFile(layout: host.layout).follow(condition.survey) {
+        if try EtcdEndpointsFile(layout: host.layout).update(health.clusterStatus) {
             try await host.services.reloadIfRunning(Services.agent)
         }
-        guard let chore = condition.chore else { return }
-        if let done = try await EtcdUpkeep(admin: admin, host: host).carryOut(chore, condition) { log.info("\(done)") }
+        guard let task = health.pendingTask else { return }
+        if let done = try await EtcdMaintenance(admin: admin, host: host).perform(task, health) { log.info("\(done)") }
     }
 
     /// Returns the installed etcd version if a package has replaced the binary of the running process.
-    private mutating func replacedProgram() async -> String? {
+    private mutating func replacementVersion() async -> String? {
         if etcdProcess.flatMap({ ProcessTable.entry($0) })?.name != "etcd" {
             etcdProcess = try? await host.services.mainProcess(of: Services.etcd)
         }
@@ -144,26 +144,26 @@ struct MaintenanceDaemon {
 
     private mutating func publish(_ seen: EtcdReport) {
         var report = seen
-        report.troubles += failures.values.sorted()
-        for trouble in seen.troubles where !loggedTroubles.contains(trouble) { log.warning("\(trouble)") }
-        loggedTroubles = seen.troubles
-        write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: machine.scope)))
+        report.problems += failures.values.sorted()
+        for problem in seen.problems where !loggedProblems.contains(problem) { log.warning("\(problem)") }
+        loggedProblems = seen.problems
+        write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: node.scope)))
     }
 
     /// Writes the metrics file. The etcd status is nil if no member responds.
-    private func publishMetrics(_ survey: EtcdSurvey?, _ statuses: [String: NodeStatus] = [:]) {
+    private func publishMetrics(_ etcdStatus: EtcdClusterStatus?, _ statuses: [String: NodeStatus] = [:]) {
         var metrics = MaintenanceMetrics(
-            node: machine, at: host.time.wallTime, failingJobs: failures.count,
+            node: node, at: host.time.wallTime, failingJobs: failures.count,
             certificateExpiry: statuses.mapValues(\.certificateExpiry))
-        metrics.certificateExpiry[machine.name] = certificates.earliestExpiry
-        if machine.runsEtcd {
-            let total = survey?.voters.count ?? StoreFile(layout: host.layout).urls.count
-            metrics.voters = (total, survey?.voters.count(where: \.isWell) ?? 0)
+        metrics.certificateExpiry[node.name] = certificates.earliestExpiry
+        if node.runsEtcd {
+            let total = etcdStatus?.voters.count ?? EtcdEndpointsFile(layout: host.layout).urls.count
+            metrics.voters = (total, etcdStatus?.voters.count(where: \.isHealthy) ?? 0)
         }
-        write(metrics.text, to: FilePath(EtcdReport.metricsPath(scope: machine.scope)))
+        write(metrics.text, to: FilePath(EtcdReport.metricsPath(scope: node.scope)))
     }
 
     private func write(_ text: String, to path: FilePath) {
-        do throws(MachineFailure) { try OwnedFile.write(path, text, for: .all) } catch { log.error("\(error)") }
+        do throws(NodeError) { try OwnedFile.write(path, text, for: .all) } catch { log.error("\(error)") }
     }
 }

@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// Label values are valid node and cluster names, which need no escaping.
 struct MaintenanceMetrics: Sendable {
-    let node: MachineRecord
+    let node: NodeRecord
     var at: WallTime
     var failingJobs = 0
     /// The certificate expiry of each node, keyed by name. A witness has no agent, so the other nodes report its

@@ -15,9 +15,9 @@ package enum JSON: Sendable, Hashable {
 package struct JSONObject: Sendable, Hashable {
     package private(set) var pairs: [(key: String, value: JSON)] = []
     /// The index of each key. It is empty for small objects, where a linear search is faster than hashing.
-    private var places: [String: Int] = [:]
+    private var keyIndex: [String: Int] = [:]
 
-    private static let small = 16
+    private static let linearSearchLimit = 16
 
     package init() {}
 
@@ -30,31 +30,31 @@ package struct JSONObject: Sendable, Hashable {
     package var count: Int { pairs.count }
     package var keys: [String] { pairs.map(\.key) }
 
-    private func place(of key: String) -> Int? {
-        places.isEmpty ? pairs.firstIndex { $0.key == key } : places[key]
+    private func position(of key: String) -> Int? {
+        keyIndex.isEmpty ? pairs.firstIndex { $0.key == key } : keyIndex[key]
     }
 
     /// Setting `nil` removes the key; use `.null` to store a JSON null.
     package subscript(key: String) -> JSON? {
-        get { place(of: key).map { pairs[$0].value } }
+        get { position(of: key).map { pairs[$0].value } }
         set {
-            switch (place(of: key), newValue) {
+            switch (position(of: key), newValue) {
             case (let place?, let value?): pairs[place].value = value
             case (let place?, nil):
                 pairs.remove(at: place)
-                places = [:]
-                index()
+                keyIndex = [:]
+                rebuildIndex()
             case (nil, let value?):
                 pairs.append((key, value))
-                if places.isEmpty { index() } else { places[key] = pairs.count - 1 }
+                if keyIndex.isEmpty { rebuildIndex() } else { keyIndex[key] = pairs.count - 1 }
             case (nil, nil): break
             }
         }
     }
 
-    private mutating func index() {
-        guard pairs.count > Self.small else { return }
-        for (place, pair) in pairs.enumerated() { places[pair.key] = place }
+    private mutating func rebuildIndex() {
+        guard pairs.count > Self.linearSearchLimit else { return }
+        for (place, pair) in pairs.enumerated() { keyIndex[pair.key] = place }
     }
 
     /// Equality ignores the order of keys, as JSON does.

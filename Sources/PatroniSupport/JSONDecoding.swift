@@ -2,7 +2,7 @@
 
 /// A type with a default for every field. A field that is missing from an older record is decoded as its default.
 package protocol HasDefaults: Codable {
-    static var blank: Self { get }
+    static var defaultValue: Self { get }
 }
 
 extension JSON {
@@ -27,19 +27,19 @@ package struct RecordError: Error, Sendable, Hashable, CustomStringConvertible {
 extension DecodingError {
     fileprivate var shortText: String {
         switch self {
-        case .keyNotFound(let key, let context): "\(Self.place(context.codingPath)) lacks \(key.stringValue)"
+        case .keyNotFound(let key, let context): "\(Self.describe(context.codingPath)) lacks \(key.stringValue)"
         case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
-            "\(Self.place(context.codingPath)): \(context.debugDescription)"
+            "\(Self.describe(context.codingPath)): \(context.debugDescription)"
         @unknown default: "it can't be understood"
         }
     }
 
-    private static func place(_ path: [any CodingKey]) -> String {
+    private static func describe(_ path: [any CodingKey]) -> String {
         path.isEmpty ? "the record" : path.map(\.stringValue).joined(separator: ".")
     }
 }
 
-private struct Step: CodingKey {
+private struct PathKey: CodingKey {
     var stringValue: String
     var intValue: Int?
     init(stringValue: String) { self.stringValue = stringValue }
@@ -59,7 +59,7 @@ private struct TreeDecoder: Decoder {
     }
 
     func value<T: Decodable>(_ type: T.Type) throws -> T {
-        if let found = readable(type) { return found }
+        if let found = decodeSpecialType(type) { return found }
         do {
             return try T(from: self)
         } catch DecodingError.keyNotFound(let key, let context) {
@@ -72,13 +72,13 @@ private struct TreeDecoder: Decoder {
 
     /// Returns a decoder for the same JSON with defaults for the missing fields, or nil if none are missing.
     private func filled(from type: any HasDefaults.Type) throws -> TreeDecoder? {
-        guard var object = json.object, let blank = try JSON(encoding: type.blank).object else { return nil }
+        guard var object = json.object, let blank = try JSON(encoding: type.defaultValue).object else { return nil }
         let missing = blank.pairs.filter { object[$0.key] == nil }
         for pair in missing { object[pair.key] = pair.value }
         return missing.isEmpty ? nil : TreeDecoder(json: .object(object), codingPath: codingPath)
     }
 
-    private func readable<T>(_ type: T.Type) -> T? {
+    private func decodeSpecialType<T>(_ type: T.Type) -> T? {
         if type == JSON.self { return json as? T }
         if type == JSONObject.self { return json.object as? T }
         if type == Moment.self { return json.int.map(Moment.init(nanoseconds:)) as? T }
@@ -169,7 +169,7 @@ private struct ListReader: UnkeyedDecodingContainer {
     private mutating func next() throws -> TreeDecoder {
         guard !isAtEnd else { throw decoder.mismatch("a longer list") }
         defer { currentIndex += 1 }
-        return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [Step(intValue: currentIndex)])
+        return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [PathKey(intValue: currentIndex)])
     }
 
     mutating func decodeNil() throws -> Bool {

@@ -12,7 +12,7 @@ extension JSON {
 
     /// Returns the special encoding of time and JSON values, or nil for types that use their `Codable` encoding.
     /// ``JSON/decoded(_:)`` accepts both.
-    fileprivate static func readable(_ value: some Encodable) -> JSON? {
+    fileprivate static func encodeSpecialType(_ value: some Encodable) -> JSON? {
         switch value {
         case let json as JSON: json
         case let object as JSONObject: .object(object)
@@ -56,7 +56,7 @@ private final class EncodingNode {
     }
 
     func write(_ value: some Encodable) throws {
-        if let json = JSON.readable(value) {
+        if let json = JSON.encodeSpecialType(value) {
             content = .value(json)
         } else {
             try value.encode(to: TreeEncoder(node: self))

@@ -3,7 +3,7 @@
 /// Redacts values before they are recorded. Redaction is idempotent, and no rule reads the removed parts, so a record
 /// produces the same decisions as the original.
 package enum Redaction {
-    static let mark = "***"
+    static let placeholder = "***"
 
     /// Removes passwords from every string in the tree, and replaces the value of every field whose name indicates a
     /// secret.
@@ -15,7 +15,7 @@ package enum Redaction {
             .object(
                 JSONObject(
                     object.pairs.map { key, value in
-                        (key, isSecret(key) && !value.isNull ? .string(mark) : tree(value))
+                        (key, isSecret(key) && !value.isNull ? .string(placeholder) : tree(value))
                     }))
         case .null, .bool, .int, .double: json
         }
@@ -31,12 +31,12 @@ package enum Redaction {
     /// Removes the credentials from `scheme://user:password@host`, and masks the value in `password=value`.
     package static func text(_ text: String) -> String {
         let isHarmless = !text.utf8.contains { $0 == UInt8(ascii: "=") || $0 == UInt8(ascii: "@") }
-        return isHarmless ? text : withoutWords(withoutUsers(text))
+        return isHarmless ? text : maskingSecretValues(removingURLCredentials(text))
     }
 
     private typealias Scalars = Substring.UnicodeScalarView
 
-    private static func withoutUsers(_ text: String) -> String {
+    private static func removingURLCredentials(_ text: String) -> String {
         var out = String.UnicodeScalarView()
         var rest = text.unicodeScalars[...]
         while let mark = rest.firstRange(of: "://".unicodeScalars) {
@@ -52,7 +52,7 @@ package enum Redaction {
         return String(out + rest)
     }
 
-    private static func withoutWords(_ text: String) -> String {
+    private static func maskingSecretValues(_ text: String) -> String {
         var out = String.UnicodeScalarView()
         var rest = text.unicodeScalars[...]
         while let equals = rest.firstIndex(of: "=") {
@@ -64,7 +64,7 @@ package enum Redaction {
             guard secretWords.contains(where: { name.contains($0) }) || name == "passfile" else { continue }
             rest = rest.drop { $0 == " " }
             skipValue(&rest, isInURL: ["?", "&"].contains(before.dropFirst(reversed.count).first ?? " "))
-            out += mark.unicodeScalars
+            out += placeholder.unicodeScalars
         }
         return String(out + rest)
     }

@@ -14,14 +14,14 @@ package struct ScheduledTime: Sendable, Hashable {
 
     /// Returns nil if the text is not a date or has no time zone.
     package init?(_ text: String) {
-        guard let found = TimeText(text), found.hasZone else { return nil }
+        guard let found = ParsedDateTime(text), found.hasZone else { return nil }
         self.init(WallTime(found.parts), offset: found.parts.offset)
     }
 
     /// The time in ISO 8601 format, such as `2026-11-21T10:00:00+01:00`.
     package var iso: String { time.iso8601(offset: offset) }
     /// The ISO format with a space as separator, as shown in restart prompts.
-    package var shown: String { time.iso8601(offset: offset, separator: " ") }
+    package var displayText: String { time.iso8601(offset: offset, separator: " ") }
 }
 
 /// Flight records store the value as a single string, like a ``WallTime``.

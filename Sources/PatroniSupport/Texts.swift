@@ -32,7 +32,7 @@ extension String {
 
 extension [String] {
     /// `a, b or c`.
-    package func listed(_ word: String) -> String {
-        count < 2 ? joined() : dropLast().joined(separator: ", ") + " \(word) " + (last ?? "")
+    package func joinedAsList(_ conjunction: String) -> String {
+        count < 2 ? joined() : dropLast().joined(separator: ", ") + " \(conjunction) " + (last ?? "")
     }
 }

@@ -3,16 +3,16 @@
 
 /// A date and time parsed from text. Ambiguous or incomplete dates are rejected instead of guessed, because a
 /// switchover might depend on them.
-package struct TimeText: Sendable, Hashable {
+package struct ParsedDateTime: Sendable, Hashable {
     /// The parsed fields. Their offset is meaningful only if `hasZone` is true.
     package let parts: CalendarParts
     package let hasZone: Bool
 
     /// Parses `text`. A time without a date refers to `today`. If `today` is nil, a date is required.
     package init?(_ text: String, today: CalendarParts? = nil) {
-        var reader = Reader(text)
+        var reader = DateTimeParser(text)
         guard reader.readAll(), let date = reader.date(today) else { return nil }
-        let clock = reader.clock ?? Reader.Clock()
+        let clock = reader.clock ?? DateTimeParser.Clock()
         parts = CalendarParts(
             year: date.year, month: date.month, day: date.day, hour: clock.hour, minute: clock.minute,
             second: clock.second, microsecond: clock.microsecond, offset: reader.offset ?? 0)
@@ -21,7 +21,7 @@ package struct TimeText: Sendable, Hashable {
 }
 
 /// A single-pass parser over the tokens of the text.
-private struct Reader {
+private struct DateTimeParser {
     struct Clock { var hour = 0, minute = 0, second = 0, microsecond = 0 }
 
     private static let months = [
@@ -47,7 +47,7 @@ private struct Reader {
                 case .blank: true
                 case .number(let value, let digits): readNumber(value, digits)
                 case .word(let word): readWord(word)
-                case .mark(let mark): readMark(mark)
+                case .punctuation(let mark): readPunctuation(mark)
                 }
             guard isUnderstood else { return false }
             last = token
@@ -70,7 +70,7 @@ private struct Reader {
     private var hasDate: Bool { year != nil && month != nil && day != nil }
 
     private mutating func take(_ mark: UInt8) -> Bool {
-        guard tokens.first == .mark(mark) else { return false }
+        guard tokens.first == .punctuation(mark) else { return false }
         tokens.removeFirst()
         return true
     }
@@ -102,7 +102,7 @@ private struct Reader {
     /// greater than 12. Returns nil if the tokens are not three separated numbers.
     private mutating func readThreeNumbers(_ one: Int, _ digits: Int) -> Bool? {
         let ahead = Array(tokens.prefix(4))
-        guard ahead.count == 4, ahead[0] == ahead[2], case .mark(let separator) = ahead[0],
+        guard ahead.count == 4, ahead[0] == ahead[2], case .punctuation(let separator) = ahead[0],
             [UInt8(ascii: "-"), UInt8(ascii: "/"), UInt8(ascii: ".")].contains(separator),
             case .number(let two, digits: 1...2) = ahead[1], case .number(let three, let lastDigits) = ahead[3]
         else { return nil }
@@ -148,7 +148,7 @@ private struct Reader {
     private mutating func set(_ hour: Int, _ minute: Int, _ second: Int? = nil) -> Bool {
         guard hour < 24, minute < 60, second ?? 0 < 60 else { return false }
         var found = Clock(hour: hour, minute: minute, second: second ?? 0)
-        let isFraction = tokens.first == .mark(UInt8(ascii: ".")) || tokens.first == .mark(UInt8(ascii: ","))
+        let isFraction = tokens.first == .punctuation(UInt8(ascii: ".")) || tokens.first == .punctuation(UInt8(ascii: ","))
         if second != nil, isFraction, case .number(var value, var digits)? = tokens.dropFirst().first {
             tokens.removeFirst(2)
             while digits > 6 { (value, digits) = (value / 10, digits - 1) }
@@ -160,9 +160,9 @@ private struct Reader {
     }
 
     /// Applies an `AM` or `PM` suffix.
-    private mutating func setHalf(isLater: Bool) -> Bool {
+    private mutating func applyMeridiem(isPM: Bool) -> Bool {
         guard let hour = clock?.hour, (1...12).contains(hour) else { return false }
-        clock?.hour = hour % 12 + (isLater ? 12 : 0)
+        clock?.hour = hour % 12 + (isPM ? 12 : 0)
         return true
     }
 
@@ -171,10 +171,10 @@ private struct Reader {
     private mutating func readWord(_ word: String) -> Bool {
         switch word {
         case "t": return hasDate && clock == nil && tokens.first?.isNumber == true
-        case "am", "pm": return setHalf(isLater: word == "pm")
+        case "am", "pm": return applyMeridiem(isPM: word == "pm")
         case "z", "utc", "gmt":
             // `UTC+3` is rejected, because conventions disagree on whether it is ahead of UTC or behind it.
-            let isSigned = tokens.first == .mark(UInt8(ascii: "+")) || tokens.first == .mark(UInt8(ascii: "-"))
+            let isSigned = tokens.first == .punctuation(UInt8(ascii: "+")) || tokens.first == .punctuation(UInt8(ascii: "-"))
             guard clock != nil, offset == nil, !isSigned else { return false }
             offset = 0
             return true
@@ -196,7 +196,7 @@ private struct Reader {
         names.firstIndex { $0 == word || $0.prefix(3) == word || word == "sept" && $0 == "september" }
     }
 
-    private mutating func readMark(_ mark: UInt8) -> Bool {
+    private mutating func readPunctuation(_ mark: UInt8) -> Bool {
         switch mark {
         case UInt8(ascii: ","): return true
         case UInt8(ascii: "+"),
@@ -209,7 +209,7 @@ private struct Reader {
             return !hasDate && clock == nil
         // Skip a comment after the offset, as in the email format `+0000 (UTC)`.
         case UInt8(ascii: "(") where offset != nil:
-            while let token = tokens.popFirst() { if token == .mark(UInt8(ascii: ")")) { return true } }
+            while let token = tokens.popFirst() { if token == .punctuation(UInt8(ascii: ")")) { return true } }
             return false
         default: return false
         }
@@ -239,7 +239,7 @@ private enum Token: Equatable {
     case number(Int, digits: Int)
     /// A word, converted to lowercase.
     case word(String)
-    case mark(UInt8)
+    case punctuation(UInt8)
     case blank
 
     var isNumber: Bool { if case .number = self { true } else { false } }
@@ -259,7 +259,7 @@ private enum Token: Equatable {
             case _ where isLetter: tokens.append(.word(String(UnicodeScalar(byte | 0x20))))
             case (UInt8(ascii: " "), .blank): break
             case (UInt8(ascii: " "), _): tokens.append(.blank)
-            default: tokens.append(.mark(byte))
+            default: tokens.append(.punctuation(byte))
             }
         }
         return tokens

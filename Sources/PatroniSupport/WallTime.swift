@@ -98,7 +98,7 @@ package enum ParsedTime: Sendable, Hashable {
 extension WallTime {
     /// Parses any format that ``ParsedDateTime`` supports. Returns nil if the text is not a date.
     package static func parse(_ text: String) -> ParsedTime? {
-        guard let found = TimeText(text) else { return nil }
+        guard let found = ParsedDateTime(text) else { return nil }
         return found.hasZone ? .absolute(WallTime(found.parts)) : .local(found.parts)
     }
 

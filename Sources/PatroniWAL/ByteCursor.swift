@@ -6,7 +6,7 @@
     @usableFromInline package private(set) var position: Int
     package let end: Int
     /// Whether a read went past the end. Such a read returns zero.
-    package private(set) var isShort = false
+    package private(set) var hasOverrun = false
 
     package init(_ bytes: [UInt8], _ range: Range<Int>? = nil) {
         self.bytes = bytes
@@ -14,19 +14,19 @@
         end = min(range?.upperBound ?? bytes.count, bytes.count)
     }
 
-    @usableFromInline package var left: Int { end - position }
+    @usableFromInline package var remaining: Int { end - position }
 
     // The decoder calls this method for every field, so the compiler must be able to specialize it in other modules.
     @inlinable package mutating func next<Number: FixedWidthInteger & BitwiseCopyable>(_ type: Number.Type) -> Number {
         let size = MemoryLayout<Number>.size
         defer { skip(size) }
-        guard left >= size else { return 0 }
+        guard remaining >= size else { return 0 }
         return Number(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: position, as: type) })
     }
 
     @usableFromInline package mutating func skip(_ count: Int) {
-        guard count >= 0, left >= count else {
-            (isShort, position) = (true, end)
+        guard count >= 0, remaining >= count else {
+            (hasOverrun, position) = (true, end)
             return
         }
         position += count

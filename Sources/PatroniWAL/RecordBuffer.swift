@@ -29,7 +29,7 @@ struct RecordBuffer {
         missing -= part.count
         if bytes.isEmpty {
             bytes = part
-        } else if bytes.count < Self.retainedLimit || bytes[Self.managerOffset] == WALRecord.Manager.transaction {
+        } else if bytes.count < Self.retainedLimit || bytes[Self.managerOffset] == WALRecord.ResourceManagerID.transaction {
             bytes += part
         }
     }

@@ -31,19 +31,19 @@ package struct WALChecksum {
         bytes[range].withUnsafeBufferPointer { bytes in
             Self.table.withUnsafeBufferPointer { table in
                 guard let table = table.baseAddress, var next = bytes.baseAddress else { return }
-                var left = bytes.count
-                while left >= 8 {
+                var remaining = bytes.count
+                while remaining >= 8 {
                     let (low, high) = (state & 0xFFFF, state &>> 16)
                     state = table[1792 + Int(low & 0xFF) ^ Int(next[0])] ^ table[1536 + Int(low &>> 8) ^ Int(next[1])]
                     state ^= table[1280 + Int(high & 0xFF) ^ Int(next[2])]
                     state ^= table[1024 + Int(high &>> 8) ^ Int(next[3])]
                     state ^= table[768 + Int(next[4])] ^ table[512 + Int(next[5])]
                     state ^= table[256 + Int(next[6])] ^ table[Int(next[7])]
-                    (next, left) = (next + 8, left - 8)
+                    (next, remaining) = (next + 8, remaining - 8)
                 }
-                while left > 0 {
+                while remaining > 0 {
                     state = state &>> 8 ^ table[Int(state & 0xFF) ^ Int(next[0])]
-                    (next, left) = (next + 1, left - 1)
+                    (next, remaining) = (next + 1, remaining - 1)
                 }
             }
         }

@@ -12,12 +12,12 @@ package struct WALFormat: Sendable, Hashable {
         0xD106: 13, 0xD10D: 14, 0xD110: 15, 0xD113: 16, 0xD116: 17, 0xD118: 18, 0xD122: 19,
     ]
 
-    package init?(pageMark: UInt16) {
-        guard let version = Self.versions[pageMark] else { return nil }
+    package init?(pageMagic: UInt16) {
+        guard let version = Self.versions[pageMagic] else { return nil }
         self.version = version
     }
 
-    var pageMark: UInt16 { Self.versions.first { $0.value == version }?.key ?? 0 }
+    var pageMagic: UInt16 { Self.versions.first { $0.value == version }?.key ?? 0 }
 
     /// Returns whether a page image with this flag byte is compressed.
     func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (version < 15 ? 0x02 : 0x1C) != 0 }
@@ -39,10 +39,10 @@ package struct WALFileHeader: Sendable, Hashable {
     /// The number of bytes that ``init(_:)`` requires.
     package static let size = 40
 
-    package init(_ bytes: [UInt8]) throws(WALProblem) {
+    package init(_ bytes: [UInt8]) throws(WALReadError) {
         var cursor = ByteCursor(bytes)
-        let mark = cursor.next(UInt16.self)
-        guard let format = WALFormat(pageMark: mark) else { throw mark == 0 ? .noWAL : .unknownFormat(mark) }
+        let magic = cursor.next(UInt16.self)
+        guard let format = WALFormat(pageMagic: magic) else { throw magic == 0 ? .noWAL : .unknownFormat(magic) }
         self.format = format
         let flags = cursor.next(UInt16.self)
         timeline = Timeline(cursor.next(UInt32.self))
@@ -51,15 +51,15 @@ package struct WALFileHeader: Sendable, Hashable {
         systemIdentifier = cursor.next(UInt64.self)
         segmentSize = UInt64(cursor.next(UInt32.self))
         pageSize = UInt64(cursor.next(UInt32.self))
-        let isPossible =
-            flags & 0x0002 != 0 && !cursor.isShort && pageSize >= 1024 && pageSize.nonzeroBitCount == 1
+        let isValid =
+            flags & 0x0002 != 0 && !cursor.hasOverrun && pageSize >= 1024 && pageSize.nonzeroBitCount == 1
             && segmentSize >= pageSize && segmentSize.nonzeroBitCount == 1
-        guard isPossible else { throw .noWAL }
+        guard isValid else { throw .noWAL }
     }
 }
 
 /// The reason why WAL cannot be read.
-package enum WALProblem: Error, Sendable, Hashable, CustomStringConvertible {
+package enum WALReadError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The WAL is from an unsupported version or a modified PostgreSQL.
     case unknownFormat(UInt16)
     /// The file is empty, encrypted or damaged.
@@ -68,8 +68,8 @@ package enum WALProblem: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .unknownFormat(let mark):
-            "its format is not known here (0x\(String(mark, radix: 16, uppercase: true))): it is from another major version"
+        case .unknownFormat(let magic):
+            "its format is not known here (0x\(String(magic, radix: 16, uppercase: true))): it is from another major version"
         case .noWAL: "it does not begin as WAL does: it is encrypted or damaged"
         case .missing(let position): "there is none from \(position) on: PostgreSQL has recycled or removed it"
         }

@@ -35,11 +35,11 @@ package struct WALReader {
 
     /// Creates a reader at the first record at or after the given page boundary. Returns nil if that segment has no
     /// such record.
-    package init?(_ header: WALFileHeader, _ source: any WALSource, firstAfter place: LSN) {
-        self.init(header, source, from: place)
-        guard place.rawValue < Self.maximumPosition else { return nil }
-        let end = (place.rawValue / segmentSize + 1) * segmentSize
-        for address in stride(from: place.rawValue, to: end, by: Int(pageSize)) {
+    package init?(_ header: WALFileHeader, _ source: any WALSource, firstAfter lsn: LSN) {
+        self.init(header, source, from: lsn)
+        guard lsn.rawValue < Self.maximumPosition else { return nil }
+        let end = (lsn.rawValue / segmentSize + 1) * segmentSize
+        for address in stride(from: lsn.rawValue, to: end, by: Int(pageSize)) {
             guard let page = page(at: address) else { return nil }
             guard let offset = firstRecordOffset(in: page) else { continue }
             position = LSN(address + offset)
@@ -51,18 +51,18 @@ package struct WALReader {
     /// Returns the next record, or nil if there is no valid record at ``position``. That means the end of the WAL or
     /// damage. See ``skipGap(before:)``.
     package mutating func next() -> WALRecord? {
-        var place = position.rawValue
+        var lsn = position.rawValue
         while true {
-            switch assemble(at: &place) {
+            switch assemble(at: &lsn) {
             case .invalid: return nil
             case .abandoned: continue
             case .record(let record):
                 guard previous.map({ $0 == record.previous }) ?? true else { return nil }
                 previous = record.start.rawValue
-                place = Self.aligned(place)
+                lsn = Self.aligned(lsn)
                 // After a segment switch, the rest of the file is unused.
-                if record.isSwitch { place = (place + segmentSize - 1) / segmentSize * segmentSize }
-                position = LSN(place)
+                if record.isSwitch { lsn = (lsn + segmentSize - 1) / segmentSize * segmentSize }
+                position = LSN(lsn)
                 return record
             }
         }
@@ -75,8 +75,8 @@ package struct WALReader {
         let first = (position.rawValue / pageSize + 1) * pageSize
         for address in stride(from: first, to: limit.rawValue, by: Int(pageSize)) {
             guard let page = page(at: address), let offset = firstRecordOffset(in: page) else { continue }
-            var place = address + offset
-            guard case .record = assemble(at: &place) else { continue }
+            var lsn = address + offset
+            guard case .record = assemble(at: &lsn) else { continue }
             (position, previous) = (LSN(address + offset), nil)
             return true
         }
@@ -92,70 +92,70 @@ package struct WALReader {
 
     /// Reads the record at the given LSN, skipping the page headers inside it, and advances the LSN to where reading
     /// continues.
-    private mutating func assemble(at place: inout UInt64) -> Assembly {
-        if place % pageSize == 0 {
-            guard let page = page(at: place), !page.isContinued else { return .invalid }
-            place += page.length
+    private mutating func assemble(at lsn: inout UInt64) -> Assembly {
+        if lsn % pageSize == 0 {
+            guard let page = page(at: lsn), !page.isContinued else { return .invalid }
+            lsn += page.length
         }
-        guard let first = read(place, 4) else { return .invalid }
+        guard let first = read(lsn, 4) else { return .invalid }
         var cursor = ByteCursor(first)
         guard var buffer = RecordBuffer(length: Int(cursor.next(UInt32.self))) else { return .invalid }
-        let start = LSN(place)
+        let start = LSN(lsn)
         while true {
-            let count = min(Int(pageSize - place % pageSize), buffer.missing)
-            guard let part = read(place, count) else { return .invalid }
+            let count = min(Int(pageSize - lsn % pageSize), buffer.missing)
+            guard let part = read(lsn, count) else { return .invalid }
             buffer.append(part)
-            place += UInt64(count)
+            lsn += UInt64(count)
             if buffer.missing == 0 { return buffer.record(at: start).map(Assembly.record) ?? .invalid }
-            guard let page = page(at: place) else { return .invalid }
+            guard let page = page(at: lsn) else { return .invalid }
             if page.overwritesContinuation { return .abandoned }
-            guard page.isContinued, Int(page.rest) == buffer.missing else { return .invalid }
-            place += page.length
+            guard page.isContinued, Int(page.remainingLength) == buffer.missing else { return .invalid }
+            lsn += page.length
         }
     }
 
     /// Returns the offset of the first record that starts on the page, or nil if the remainder of an earlier record
     /// fills it.
-    private func firstRecordOffset(in page: Page) -> UInt64? {
-        let used = page.length + UInt64(page.isContinued ? page.rest : 0)
+    private func firstRecordOffset(in page: PageHeader) -> UInt64? {
+        let used = page.length + UInt64(page.isContinued ? page.remainingLength : 0)
         return Self.aligned(used) < pageSize ? Self.aligned(used) : nil
     }
 
-    private struct Page {
+    private struct PageHeader {
         var length: UInt64
         /// Whether the page begins with the continuation of a record.
         var isContinued: Bool
         /// The number of bytes that remain of that record.
-        var rest: UInt32
+        var remainingLength: UInt32
         /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD`: the record that should have continued on this page was never completed.
         var overwritesContinuation: Bool
     }
 
     /// Reads a page header. Returns nil if the page does not belong at this address, because a recycled segment still
     /// has its old pages.
-    private mutating func page(at place: UInt64) -> Page? {
-        guard let bytes = read(place, 24) else { return nil }
+    private mutating func page(at lsn: UInt64) -> PageHeader? {
+        guard let bytes = read(lsn, 24) else { return nil }
         var cursor = ByteCursor(bytes)
-        guard cursor.next(UInt16.self) == format.pageMark else { return nil }
+        guard cursor.next(UInt16.self) == format.pageMagic else { return nil }
         let flags = cursor.next(UInt16.self)
         cursor.skip(4)
-        guard cursor.next(UInt64.self) == place else { return nil }
+        guard cursor.next(UInt64.self) == lsn else { return nil }
         let rest = cursor.next(UInt32.self)
-        return Page(
-            length: flags & 0x0002 != 0 ? 40 : 24, isContinued: flags & 0x0001 != 0, rest: rest,
+        return PageHeader(
+            length: flags & 0x0002 != 0 ? 40 : 24, isContinued: flags & 0x0001 != 0, remainingLength: rest,
             overwritesContinuation: flags & 0x0008 != 0)
     }
 
     /// Reads `count` bytes, or returns nil if fewer are available. The range never crosses a page boundary.
-    private mutating func read(_ place: UInt64, _ count: Int) -> [UInt8]? {
-        guard place < Self.maximumPosition else { return nil }
-        if place < windowStart || place + UInt64(count) > windowStart + UInt64(window.count) {
-            windowStart = place / pageSize * pageSize
+    private mutating func read(_ lsn: UInt64, _ count: Int) -> [UInt8]? {
+        guard lsn < Self.maximumPosition else { return nil }
+        if lsn < windowStart || lsn + UInt64(count) > windowStart + UInt64(window.count) {
+            windowStart = lsn / pageSize * pageSize
             window = source.bytes(from: LSN(windowStart), count: Self.windowSize)
         }
-        let offset = Int(place - windowStart)
+        let offset = Int(lsn - windowStart)
         return offset + count <= window.count ? Array(window[offset..<offset + count]) : nil
     }
 
-    private static func aligned(_ place: UInt64) -> UInt64 { (place + 7) & ~7 }
+    private static func aligned(_ lsn: UInt64) -> UInt64 { (lsn + 7) & ~7 }
 }

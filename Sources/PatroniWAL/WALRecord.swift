@@ -20,7 +20,7 @@ package struct RelationFile: Sendable, Hashable, Comparable {
 
     /// Whether initdb created the file, which makes it a system catalog. `pg_largeobject` is excluded, because it
     /// contains user data.
-    package var isOfInitdb: Bool { number < 16384 && number != Self.largeObjects }
+    package var isInitialCatalog: Bool { number < 16384 && number != Self.largeObjects }
     private static let largeObjects: UInt32 = 2613
 
     package static func < (left: Self, right: Self) -> Bool {
@@ -36,7 +36,7 @@ package struct WALRecord {
     package let transaction: UInt32
     let previous: UInt64
     package let info: UInt8
-    package let manager: UInt8
+    package let resourceManager: UInt8
 
     /// Parses the header. `bytes` must contain at least ``headerSize`` bytes.
     init(start: LSN, bytes: [UInt8]) {
@@ -47,14 +47,14 @@ package struct WALRecord {
         transaction = cursor.next(UInt32.self)
         previous = cursor.next(UInt64.self)
         info = cursor.next(UInt8.self)
-        manager = cursor.next(UInt8.self)
+        resourceManager = cursor.next(UInt8.self)
     }
 
-    var isSwitch: Bool { manager == Manager.log && info & 0xF0 == 0x40 }
+    var isSwitch: Bool { resourceManager == ResourceManagerID.xlog && info & 0xF0 == 0x40 }
 
     /// The IDs of PostgreSQL's resource managers, the subsystems that write WAL records.
-    package enum Manager {
-        package static let log: UInt8 = 0
+    package enum ResourceManagerID {
+        package static let xlog: UInt8 = 0
         package static let transaction: UInt8 = 1
         package static let storage: UInt8 = 2
         package static let relationMap: UInt8 = 7
@@ -108,7 +108,7 @@ package struct WALRecord {
         var mainSize = 0
         var total = 0
         var cursor = ByteCursor(bytes, Self.headerSize..<bytes.count)
-        headers: while cursor.left > total {
+        headers: while cursor.remaining > total {
             let number = cursor.next(UInt8.self)
             switch number {
             case 255, 254:
@@ -133,8 +133,8 @@ package struct WALRecord {
         // The reader retains only the beginning of a very large record.
         var header = ByteCursor(bytes)
         let isTruncated = Int(header.next(UInt32.self)) > bytes.count
-        parts.main = cursor.take(isTruncated ? min(mainSize, cursor.left) : mainSize)
-        return cursor.isShort ? nil : parts
+        parts.main = cursor.take(isTruncated ? min(mainSize, cursor.remaining) : mainSize)
+        return cursor.hasOverrun ? nil : parts
     }
 
     private static func block(
@@ -164,7 +164,7 @@ package struct WALRecord {
     private static let pageSize = 8192
 
     /// Returns the page after the change, or nil if the record has no image of it or the image cannot be decompressed.
-    package func page(_ block: Block) -> [UInt8]? {
+    package func pageImage(_ block: Block) -> [UInt8]? {
         guard let image = block.image, (0...Self.pageSize).contains(image.holeLength) else { return nil }
         let size = Self.pageSize - image.holeLength
         let stored: [UInt8]? =

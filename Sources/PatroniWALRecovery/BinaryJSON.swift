@@ -28,7 +28,7 @@ struct BinaryJSON {
         let count = Int(header & 0x0FFF_FFFF)
         let isObject = header & 0x2000_0000 != 0
         let entryCount = isObject ? 2 * count : count
-        guard depth < 100, !cursor.isShort, entryCount * 4 <= cursor.left else { return false }
+        guard depth < 100, !cursor.hasOverrun, entryCount * 4 <= cursor.remaining else { return false }
         let data = cursor.position + entryCount * 4
         var entries: [Entry] = []
         var position = 0

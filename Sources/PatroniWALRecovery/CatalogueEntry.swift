@@ -2,10 +2,10 @@
 
 import PatroniWAL
 
-package struct CatalogueEntry: Sendable, Hashable {
+package struct PgClassRow: Sendable, Hashable {
     package var database: UInt32
     /// The table's OID.
-    package var number: UInt32
+    package var oid: UInt32
     package var name: String
     /// The schema's OID.
     package var schema: UInt32
@@ -15,18 +15,18 @@ package struct CatalogueEntry: Sendable, Hashable {
     package var kind: Character
 
     /// The file number of pg_class itself, unless VACUUM FULL has rewritten it.
-    static let ownFile: UInt32 = 1259
+    static let pgClassFileNumber: UInt32 = 1259
 
     /// - Parameter cache: Earlier rows of `pg_class`. An update record omits the unchanged beginning of the row.
-    static func all(in record: WALRecord, _ format: WALFormat, cache: inout TupleCache) -> [CatalogueEntry] {
+    static func all(in record: WALRecord, _ format: WALFormat, cache: inout TupleCache) -> [PgClassRow] {
         guard let parts = record.parts(format) else { return [] }
         for block in parts.blocks where block.image != nil && block.fork == 0 {
-            cache.store(image: record.page(block), of: block)
+            cache.store(image: record.pageImage(block), of: block)
         }
         return (RowChange.all(in: record, parts, cache: cache) ?? []).compactMap { change in
             guard let id = change.newID else { return nil }
             cache.store(change.new, at: id)
-            return change.new.flatMap { CatalogueEntry($0, format, id.file.database) }
+            return change.new.flatMap { PgClassRow($0, format, id.file.database) }
         }
     }
 
@@ -34,7 +34,7 @@ package struct CatalogueEntry: Sendable, Hashable {
     init?(_ tuple: HeapTuple, _ format: WALFormat, _ database: UInt32) {
         self.database = database
         var cursor = ByteCursor(tuple.body, tuple.columnsStart..<tuple.body.count)
-        number = cursor.next(UInt32.self)
+        oid = cursor.next(UInt32.self)
         name = String(decoding: tuple.body[cursor.take(64)].prefix { $0 != 0 }, as: UTF8.self)
         schema = cursor.next(UInt32.self)
         cursor.skip(16)
@@ -42,6 +42,6 @@ package struct CatalogueEntry: Sendable, Hashable {
         // PostgreSQL 18 and later have one more column between `relfilenode` and `relkind`.
         cursor.skip(format.version < 18 ? 23 : 27)
         kind = Character(UnicodeScalar(cursor.next(UInt8.self)))
-        if cursor.isShort || name.isEmpty { return nil }
+        if cursor.hasOverrun || name.isEmpty { return nil }
     }
 }

@@ -7,7 +7,7 @@ import PatroniWAL
 /// Decodes consecutive records. A transaction is exact only if all its records were seen, each is on the allow-list of
 /// ``RecordKind`` and can be expressed as SQL, and it does not depend on an earlier inexact transaction.
 package struct ChangeDecoder {
-    private let catalog: KeptCatalog
+    private let catalog: CatalogSnapshot
     private let format: WALFormat
     private let fork: LSN
     private let emit: (LossEvent) -> Void
@@ -22,7 +22,7 @@ package struct ChangeDecoder {
     private var defect: String?
 
     package init(
-        _ catalog: KeptCatalog, _ format: WALFormat, fork: LSN, storage: any SpoolStorage,
+        _ catalog: CatalogSnapshot, _ format: WALFormat, fork: LSN, storage: any SpoolStorage,
         emit: @escaping (LossEvent) -> Void
     ) {
         (self.catalog, self.format, self.fork, self.emit) = (catalog, format, fork, emit)
@@ -40,7 +40,7 @@ package struct ChangeDecoder {
         defect = defect ?? reason
     }
 
-    package mutating func take(_ record: WALRecord) throws(SpoolError) {
+    package mutating func process(_ record: WALRecord) throws(SpoolError) {
         horizon.observe(record, format, fork: fork)
         let kind = RecordKind(record, format)
         if kind == .transactionEnd, let end = TransactionEnd(record, format) {
@@ -69,19 +69,19 @@ package struct ChangeDecoder {
 
     private mutating func finish(_ end: TransactionEnd, isLost: Bool) throws(SpoolError) {
         if end.kind == .prepared {
-            if isLost { prepared.insert(end.transaction) }
+            if isLost { prepared.insert(end.xid) }
             return
         }
-        for xid in [end.transaction] + end.parts { recorder.end(xid) }
-        let wasPreparedBeforeFork = prepared.remove(end.transaction) == nil && end.wasPrepared
+        for xid in [end.xid] + end.subtransactions { recorder.endTransaction(xid) }
+        let wasPreparedBeforeFork = prepared.remove(end.xid) == nil && end.wasPrepared
         guard end.kind == .committed, isLost else { return }
         let emit = emit
         var summary = TransactionSummary()
         try recorder.spool.scan(end, readsText: false, progress: { emit(.progress) }) { entry, _ in summary.add(entry) }
-        let isPartial = !horizon.covers(end.transaction)
+        let isPartial = !horizon.covers(end.xid)
         if summary.isEmpty, !isPartial { return }
 
-        var transaction = LostTransaction(number: end.transaction, at: end.time)
+        var transaction = LostTransaction(number: end.xid, at: end.time)
         let database = catalog.databases.first { $0.oid == summary.database }
         transaction.database = database?.name ?? ""
         transaction.reasons = reasons(summary)
@@ -89,7 +89,7 @@ package struct ChangeDecoder {
         if wasPreparedBeforeFork {
             transaction.reasons.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
-        if !transaction.isExact { ledger.skip(summary, xid: end.transaction, isPartial: isPartial, recorder.map) }
+        if !transaction.isExact { ledger.skip(summary, xid: end.xid, isPartial: isPartial, recorder.map) }
         if transaction.isExact {
             let tables = summary.relations.sorted().compactMap { recorder.map.writer($0, in: summary.database) }
             transaction.checks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)

@@ -14,14 +14,14 @@ struct ChangeRecorder {
     /// The statements that advance sequences, by database and OID. Sequence changes do not belong to a transaction.
     private var sequences: [UInt32: [UInt32: String]] = [:]
 
-    init(_ catalog: KeptCatalog, _ format: WALFormat, fork: LSN, storage: any SpoolStorage) {
+    init(_ catalog: CatalogSnapshot, _ format: WALFormat, fork: LSN, storage: any SpoolStorage) {
         (self.format, self.fork) = (format, fork)
         map = RelationMap(catalog, format)
         spool = ChangeSpool(storage)
     }
 
-    mutating func end(_ xid: UInt32) {
-        map.end(xid)
+    mutating func endTransaction(_ xid: UInt32) {
+        map.endTransaction(xid)
         toast.discard(xid)
         speculative[xid] = nil
     }
@@ -36,7 +36,7 @@ struct ChangeRecorder {
         let xid = record.transaction
         guard let parts = record.parts(format) else { return try addUnknown(by: xid, database: 0) }
         for block in parts.blocks where block.image != nil && block.fork == 0 && map.needsTuples(of: block.relation) {
-            cache.store(image: record.page(block), of: block)
+            cache.store(image: record.pageImage(block), of: block)
         }
         let file = parts.blocks.first?.relation
         var main = ByteCursor(record.bytes, parts.main)
@@ -148,7 +148,7 @@ struct ChangeRecorder {
         let value = main.next(Int64.self)
         main.skip(8)
         let isCalled = main.next(UInt8.self) != 0
-        if main.isShort { return }
+        if main.hasOverrun { return }
         let (name, before) = (writer.name, writer.relation.isDescending ? ">" : "<")
         sequences[file.database, default: [:]][writer.relation.oid] =
             "SELECT setval(tableoid, \(value), \(isCalled)) FROM \(name) "

@@ -75,9 +75,9 @@ struct ChangeSpool {
     mutating func scan(
         _ end: TransactionEnd, readsText: Bool, progress: () -> Void, _ visit: (SpoolEntry, [UInt8]) -> Void
     ) throws(SpoolError) {
-        let top = end.transaction
+        let top = end.xid
         guard let highestXID, !RunningTransactions.isBefore(highestXID, top) else { return }
-        let members = ([0] + end.parts.map { $0 &- top }).sorted()
+        let members = ([0] + end.subtransactions.map { $0 &- top }).sorted()
         let next = Self.firstIndex(marks.count) { !RunningTransactions.isBefore(marks[$0].highestXID, top) }
         var offset = next == 0 ? 0 : marks[next - 1].offset
         var count = 0

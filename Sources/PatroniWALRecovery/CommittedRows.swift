@@ -9,7 +9,7 @@ package struct CommittedRows: Sendable, Hashable {
     /// The number of transactions that changed table rows or removed tables.
     package var transactions = 0
     /// The number of transactions that changed only the system catalogs, such as definitions, privileges or statistics.
-    package var catalogueChanges = 0
+    package var catalogChanges = 0
     /// The number of transactions that were prepared (PREPARE TRANSACTION) but neither committed nor rolled back.
     package var prepared = 0
     /// The earliest commit time of the transactions that changed tables, or nil if there are none.
@@ -23,7 +23,7 @@ package struct CommittedRows: Sendable, Hashable {
     /// The removed files whose transaction created no new file, which means that their tables were dropped.
     package var droppedFiles: Set<RelationFile> = []
     /// The new pg_class rows, for new or rewritten tables.
-    package var entries: Set<CatalogueEntry> = []
+    package var classRows: Set<PgClassRow> = []
     /// The tables that TRUNCATE emptied, if the WAL identifies them.
     package var truncated: Set<Table> = []
     package var end = LSN.zero
@@ -44,113 +44,113 @@ package struct CommittedRows: Sendable, Hashable {
 
     package init() {}
 
-    package var isNothing: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
+    package var isEmpty: Bool { transactions == 0 && catalogChanges == 0 && prepared == 0 }
 }
 
 /// Builds a ``CommittedRows`` from consecutive WAL records.
 package struct CommitCounter {
     /// The changes of a transaction that is still open.
-    private struct Open {
+    private struct PendingChanges {
         var hasUnknownRecords = false
         var newFiles: Set<RelationFile> = []
-        var entries: Set<CatalogueEntry> = []
+        var entries: Set<PgClassRow> = []
         var truncated: Set<CommittedRows.Table> = []
     }
 
     private let format: WALFormat
-    private let place: LSN
+    private let fork: LSN
     /// The files of system catalogs that were rewritten after initdb.
-    private let catalogue: Set<RelationFile>
-    private var open: [UInt32: Open] = [:]
+    private let catalogFiles: Set<RelationFile>
+    private var open: [UInt32: PendingChanges] = [:]
     private var rows = PendingRowCounts()
     private var classRows = TupleCache()
     private var horizon = TransactionHorizon()
     private var prepared: Set<UInt32> = []
-    private var found = CommittedRows()
+    private var totals = CommittedRows()
 
     /// Creates a counter that ignores commits before the given LSN.
-    package init(_ format: WALFormat, from place: LSN, catalogue: Set<RelationFile> = []) {
+    package init(_ format: WALFormat, from fork: LSN, catalogFiles: Set<RelationFile> = []) {
         self.format = format
-        self.place = place
-        self.catalogue = catalogue
+        self.fork = fork
+        self.catalogFiles = catalogFiles
     }
 
-    package mutating func take(_ record: WALRecord) {
-        horizon.observe(record, format, fork: place)
+    package mutating func process(_ record: WALRecord) {
+        horizon.observe(record, format, fork: fork)
         if let change = HeapChange(record, format) {
             switch change {
             case .rows(let relation, let counts):
                 rows.add(counts, in: relation, by: record.transaction)
-                if relation.number == CatalogueEntry.ownFile {
-                    let entries = CatalogueEntry.all(in: record, format, cache: &classRows)
-                    open[record.transaction, default: Open()].entries.formUnion(entries)
+                if relation.number == PgClassRow.pgClassFileNumber {
+                    let entries = PgClassRow.all(in: record, format, cache: &classRows)
+                    open[record.transaction, default: PendingChanges()].entries.formUnion(entries)
                 }
-            case .truncated(let tables): open[record.transaction, default: Open()].truncated.formUnion(tables)
+            case .truncated(let tables): open[record.transaction, default: PendingChanges()].truncated.formUnion(tables)
             }
-        } else if record.manager == WALRecord.Manager.storage, record.info & 0xF0 == 0x10 {
+        } else if record.resourceManager == WALRecord.ResourceManagerID.storage, record.info & 0xF0 == 0x10 {
             guard let main = record.parts(format)?.main else { return }
             var cursor = ByteCursor(record.bytes, main)
             let file = RelationFile(&cursor)
             // Fork 0 is the main fork. The others are auxiliary, such as the free space map.
-            if cursor.next(UInt32.self) == 0 { open[record.transaction, default: Open()].newFiles.insert(file) }
+            if cursor.next(UInt32.self) == 0 { open[record.transaction, default: PendingChanges()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
-            take(end, isBehind: record.start >= place)
-        } else if record.manager == WALRecord.Manager.log {
+            finish(end, isAfterFork: record.start >= fork)
+        } else if record.resourceManager == WALRecord.ResourceManagerID.xlog {
             // The first change to a page after a checkpoint is often a hint bit, which writes a full-page image.
             for block in record.parts(format)?.blocks ?? []
-            where block.relation.number == CatalogueEntry.ownFile && block.fork == 0 {
-                classRows.store(image: record.page(block), of: block)
+            where block.relation.number == PgClassRow.pgClassFileNumber && block.fork == 0 {
+                classRows.store(image: record.pageImage(block), of: block)
             }
         } else {
             switch RecordKind(record, format) {
-            case .sequence, .generic: found.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
-            case .unknown, .logicalMessage, .rows: open[record.transaction, default: Open()].hasUnknownRecords = true
+            case .sequence, .generic: totals.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
+            case .unknown, .logicalMessage, .rows: open[record.transaction, default: PendingChanges()].hasUnknownRecords = true
             default: break
             }
         }
     }
 
-    private mutating func take(_ end: TransactionEnd, isBehind: Bool) {
+    private mutating func finish(_ end: TransactionEnd, isAfterFork: Bool) {
         if end.kind == .prepared {
-            if isBehind { prepared.insert(end.transaction) }
+            if isAfterFork { prepared.insert(end.xid) }
             return
         }
-        let members = [end.transaction] + end.parts
+        let members = [end.xid] + end.subtransactions
         let parts = members.compactMap { open.removeValue(forKey: $0) }
         let counts = rows.remove(members).filter { $0.value.total != 0 }
-        prepared.remove(end.transaction)
-        guard end.kind == .committed, isBehind else { return }
-        var total = Open()
+        prepared.remove(end.xid)
+        guard end.kind == .committed, isAfterFork else { return }
+        var total = PendingChanges()
         for part in parts {
             total.newFiles.formUnion(part.newFiles)
             total.entries.formUnion(part.entries)
             total.truncated.formUnion(part.truncated)
         }
-        let mightBeginEarlier = !horizon.covers(end.transaction)
+        let mightBeginEarlier = !horizon.covers(end.xid)
         let hasUnseenChanges = mightBeginEarlier || parts.contains(where: \.hasUnknownRecords)
-        if mightBeginEarlier { found.mightBeginEarlier = true }
-        let removed = end.removedFiles.filter { !isOfCatalogue($0) }
+        if mightBeginEarlier { totals.mightBeginEarlier = true }
+        let removed = end.removedFiles.filter { !isSystemCatalog($0) }
         if counts.isEmpty, removed.isEmpty, total.truncated.isEmpty, !hasUnseenChanges { return }
-        for (relation, counts) in counts { found.rows[relation, default: .init()] += counts }
-        found.newFiles.formUnion(total.newFiles)
-        found.entries.formUnion(total.entries)
-        found.removedFiles.formUnion(removed)
-        if total.newFiles.isEmpty { found.droppedFiles.formUnion(removed) }
-        found.truncated.formUnion(total.truncated)
-        if removed.isEmpty, total.truncated.isEmpty, counts.keys.allSatisfy(isOfCatalogue), !hasUnseenChanges {
-            found.catalogueChanges += 1
+        for (relation, counts) in counts { totals.rows[relation, default: .init()] += counts }
+        totals.newFiles.formUnion(total.newFiles)
+        totals.classRows.formUnion(total.entries)
+        totals.removedFiles.formUnion(removed)
+        if total.newFiles.isEmpty { totals.droppedFiles.formUnion(removed) }
+        totals.truncated.formUnion(total.truncated)
+        if removed.isEmpty, total.truncated.isEmpty, counts.keys.allSatisfy(isSystemCatalog), !hasUnseenChanges {
+            totals.catalogChanges += 1
             return
         }
-        found.transactions += 1
-        found.firstCommit = min(found.firstCommit ?? end.time, end.time)
-        found.lastCommit = max(found.lastCommit ?? end.time, end.time)
+        totals.transactions += 1
+        totals.firstCommit = min(totals.firstCommit ?? end.time, end.time)
+        totals.lastCommit = max(totals.lastCommit ?? end.time, end.time)
     }
 
-    private func isOfCatalogue(_ relation: RelationFile) -> Bool { relation.isOfInitdb || catalogue.contains(relation) }
+    private func isSystemCatalog(_ relation: RelationFile) -> Bool { relation.isInitialCatalog || catalogFiles.contains(relation) }
 
     /// Returns the counts. `end` is the end of the WAL.
     package func result(end: LSN) -> CommittedRows {
-        var found = found
+        var found = totals
         found.prepared = prepared.count
         found.end = end
         found.forkXID = horizon.forkXID

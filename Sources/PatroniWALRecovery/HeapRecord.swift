@@ -29,17 +29,17 @@ enum HeapChange {
     /// Returns nil if the record changes no rows, for example because it only locks or prunes them.
     init?(_ record: WALRecord, _ format: WALFormat) {
         let operation = record.info & 0x70
-        switch (record.manager, operation) {
-        case (WALRecord.Manager.heap, 0x00...0x40), (WALRecord.Manager.heap2, 0x50): break
+        switch (record.resourceManager, operation) {
+        case (WALRecord.ResourceManagerID.heap, 0x00...0x40), (WALRecord.ResourceManagerID.heap2, 0x50): break
         default: return nil
         }
         guard let parts = record.parts(format) else { return nil }
         var cursor = ByteCursor(record.bytes, parts.main)
-        if record.manager == WALRecord.Manager.heap, operation == 0x30 {
+        if record.resourceManager == WALRecord.ResourceManagerID.heap, operation == 0x30 {
             let database = cursor.next(UInt32.self)
             let count = Int(cursor.next(UInt32.self))
             cursor.skip(4)
-            guard count * 4 <= cursor.left else { return nil }
+            guard count * 4 <= cursor.remaining else { return nil }
             self = .truncated((0..<count).map { _ in .init(database: database, number: cursor.next(UInt32.self)) })
             return
         }

@@ -5,8 +5,8 @@ import PatroniWAL
 /// A row version: its header without most transaction fields, and its column data.
 struct HeapTuple: Sendable, Hashable {
     /// `t_infomask2`, whose lower eleven bits are the number of columns.
-    var columnMask: UInt16
-    var mask: UInt16
+    var infomask2: UInt16
+    var infomask: UInt16
     /// The offset of the column data from the start of the tuple (`t_hoff`).
     var columnsOffset: Int
     /// The bytes after the 23-byte fixed header: the null bitmap and the column data.
@@ -15,18 +15,18 @@ struct HeapTuple: Sendable, Hashable {
     var xmin: UInt32?
 
     /// The size of the fixed header that precedes ``body`` on a page.
-    private static let fixedSize = 23
+    private static let fixedHeaderSize = 23
 
-    var columnCount: Int { Int(columnMask & 0x07FF) }
-    var columnsStart: Int { columnsOffset - Self.fixedSize }
+    var columnCount: Int { Int(infomask2 & 0x07FF) }
+    var columnsStart: Int { columnsOffset - Self.fixedHeaderSize }
 
     /// Parses a tuple in its WAL format, which is a short header followed by the body.
     init?(_ record: WALRecord, _ cursor: inout ByteCursor, bodySize: Int? = nil) {
-        columnMask = cursor.next(UInt16.self)
-        mask = cursor.next(UInt16.self)
+        infomask2 = cursor.next(UInt16.self)
+        infomask = cursor.next(UInt16.self)
         columnsOffset = Int(cursor.next(UInt8.self))
-        let range = cursor.take(bodySize ?? cursor.left)
-        guard !cursor.isShort, columnsOffset >= Self.fixedSize, columnsOffset - Self.fixedSize <= range.count else {
+        let range = cursor.take(bodySize ?? cursor.remaining)
+        guard !cursor.hasOverrun, columnsOffset >= Self.fixedHeaderSize, columnsOffset - Self.fixedHeaderSize <= range.count else {
             return nil
         }
         body = Array(record.bytes[range])
@@ -42,15 +42,15 @@ struct HeapTuple: Sendable, Hashable {
         cursor.skip(24 + (number - 1) * 4)
         let pointer = cursor.next(UInt32.self)
         let (offset, length) = (Int(pointer & 0x7FFF), Int(pointer >> 17))
-        guard !cursor.isShort, pointer >> 15 & 3 == 1, length >= Self.fixedSize, offset + length <= page.count else {
+        guard !cursor.hasOverrun, pointer >> 15 & 3 == 1, length >= Self.fixedHeaderSize, offset + length <= page.count else {
             return nil
         }
         var header = ByteCursor(page, offset + 18..<offset + length)
-        columnMask = header.next(UInt16.self)
-        mask = header.next(UInt16.self)
+        infomask2 = header.next(UInt16.self)
+        infomask = header.next(UInt16.self)
         columnsOffset = Int(header.next(UInt8.self))
-        guard columnsOffset >= Self.fixedSize, columnsOffset <= length else { return nil }
-        body = Array(page[offset + Self.fixedSize..<offset + length])
+        guard columnsOffset >= Self.fixedHeaderSize, columnsOffset <= length else { return nil }
+        body = Array(page[offset + Self.fixedHeaderSize..<offset + length])
         var start = ByteCursor(page, offset..<offset + length)
         xmin = start.next(UInt32.self)
     }

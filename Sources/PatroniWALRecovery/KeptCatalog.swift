@@ -2,7 +2,7 @@
 
 /// Definitions of databases, relations and types. The names of relations, columns and types are already quoted by
 /// PostgreSQL.
-package struct KeptCatalog: Sendable, Hashable, Codable {
+package struct CatalogSnapshot: Sendable, Hashable, Codable {
     package struct Database: Sendable, Hashable, Codable {
         package var oid: UInt32
         package var name: String
@@ -137,7 +137,7 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
     package init() {}
 }
 
-extension KeptCatalog.Database {
+extension CatalogSnapshot.Database {
     /// Returns the type with its domains resolved, or nil if the snapshot does not contain it.
     package func valueType(_ oid: UInt32, depth: Int = 0) -> ValueType? {
         guard depth < 32, let type = types.first(where: { $0.oid == oid }) else { return nil }
@@ -163,12 +163,12 @@ package struct ValueType: Sendable {
         case array(ValueType), range(ValueType), multirange(ValueType)
     }
 
-    package var definition: KeptCatalog.DataType
+    package var definition: CatalogSnapshot.DataType
     var layout: Layout
 
     var name: String { ReplayText.identifier(definition.name) }
     /// The enum type of the value or of its elements, if any.
-    var enumeration: KeptCatalog.DataType? {
+    var enumeration: CatalogSnapshot.DataType? {
         switch layout {
         case .base, .text: nil
         case .enumeration: definition

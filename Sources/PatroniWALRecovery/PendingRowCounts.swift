@@ -9,7 +9,7 @@ struct PendingRowCounts {
 
     private struct Pattern {
         var counts: Counts
-        var users = 0
+        var referenceCount = 0
     }
 
     /// The transaction of the latest change, whose counts are not in `patterns`.
@@ -43,15 +43,15 @@ struct PendingRowCounts {
         let index = indices[active.counts] ?? freeIndices.popLast() ?? UInt32(patterns.count)
         if index == patterns.count { patterns.append(Pattern(counts: [:])) }
         patterns[Int(index)].counts = active.counts
-        patterns[Int(index)].users += 1
+        patterns[Int(index)].referenceCount += 1
         (indices[active.counts], parked[active.xid]) = (index, index)
     }
 
     private mutating func unpark(_ xid: UInt32) -> Counts {
         guard let index = parked.removeValue(forKey: xid) else { return [:] }
         let pattern = patterns[Int(index)]
-        patterns[Int(index)].users -= 1
-        if pattern.users == 1 {
+        patterns[Int(index)].referenceCount -= 1
+        if pattern.referenceCount == 1 {
             indices[pattern.counts] = nil
             freeIndices.append(index)
         }

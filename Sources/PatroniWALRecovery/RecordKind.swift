@@ -26,10 +26,10 @@ enum RecordKind {
     case unknown
 
     init(_ record: WALRecord, _ format: WALFormat) {
-        typealias Manager = WALRecord.Manager
-        switch (record.manager, record.info & 0xF0) {
-        case (Manager.log, 0xB0): self = .pageImages
-        case (Manager.log, _): self = .irrelevant
+        typealias Manager = WALRecord.ResourceManagerID
+        switch (record.resourceManager, record.info & 0xF0) {
+        case (Manager.xlog, 0xB0): self = .pageImages
+        case (Manager.xlog, _): self = .irrelevant
         case (Manager.transaction, let info):
             // 0x50 assigns subtransactions, and 0x60 invalidates caches.
             self = info & 0x70 <= 0x40 ? .transactionEnd : info & 0x70 == 0x70 ? .unknown : .irrelevant

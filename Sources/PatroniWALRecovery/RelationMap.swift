@@ -31,7 +31,7 @@ struct RelationMap {
     /// Other files that were created after the fork, with the name of their relation if that is known.
     private var newFiles: [Key: String] = [:]
 
-    init(_ catalog: KeptCatalog, _ format: WALFormat) {
+    init(_ catalog: CatalogSnapshot, _ format: WALFormat) {
         self.format = format
         for database in catalog.databases {
             let classFile = RelationFile(tablespace: 0, database: database.oid, number: database.classFile)
@@ -77,7 +77,7 @@ struct RelationMap {
         newFiles[Key(database: file.database, number: file.number)] = "<file \(file.number)>"
     }
 
-    mutating func end(_ xid: UInt32) { (lastCreated[xid], uncommittedFiles[xid]) = (nil, nil) }
+    mutating func endTransaction(_ xid: UInt32) { (lastCreated[xid], uncommittedFiles[xid]) = (nil, nil) }
 
     mutating func interpret(
         _ change: RowChange, in catalog: UInt32, of database: UInt32, by xid: UInt32, isAfterFork: Bool
@@ -90,7 +90,7 @@ struct RelationMap {
         // The OID of the table is the first column of pg_class and pg_attribute, and the second one of pg_index.
         if catalog == Self.indexCatalog { cursor.skip(4) }
         let column = cursor.next(UInt32.self)
-        var subject = cursor.isShort ? nil : column
+        var subject = cursor.hasOverrun ? nil : column
         switch catalog {
         case Self.classCatalog:
             if isAfterFork { subject = trackClassRow(change, subject: subject) }
@@ -118,7 +118,7 @@ struct RelationMap {
     private mutating func replaceFile(
         _ change: RowChange, of subject: UInt32?, in database: UInt32, by xid: UInt32
     ) -> CatalogChange? {
-        let entry = change.new.flatMap { CatalogueEntry($0, format, database) }
+        let entry = change.new.flatMap { PgClassRow($0, format, database) }
         if let entry, newFiles[Key(database: database, number: entry.file)] != nil {
             newFiles[Key(database: database, number: entry.file)] =
                 entry.kind == "t" ? "" : entry.name.escapedForDisplay

@@ -55,7 +55,7 @@ package struct ReplayScript: LossRenderer {
 
     package mutating func begin(_ tail: LostTail) -> String {
         (setup, database) = ([], nil)
-        return Self.comment(tail.sentence)
+        return Self.comment(tail.summary)
             + Self.comment("\(tail.at.iso8601(separator: " ")), timeline \(tail.timeline) from \(tail.fork) on")
     }
 

@@ -34,7 +34,7 @@ struct RowChange {
         // Block 1 of an update is the page of the old row, if it differs from the new row's page. Some versions add
         // visibility map pages.
         let pages = parts.blocks.filter { $0.fork == 0 }
-        let isUpdate = record.manager == WALRecord.Manager.heap && [0x20, 0x40].contains(record.info & 0x70)
+        let isUpdate = record.resourceManager == WALRecord.ResourceManagerID.heap && [0x20, 0x40].contains(record.info & 0x70)
         guard let block = pages.first, let oldBlock = pages.last, oldBlock.relation == block.relation,
             pages.map(\.id) == [0] || isUpdate && pages.map(\.id) == [0, 1]
         else { return nil }
@@ -42,14 +42,14 @@ struct RowChange {
             record: record, block: block, oldBlock: oldBlock, cache: cache,
             main: ByteCursor(record.bytes, parts.main), data: ByteCursor(record.bytes, block.data))
         let changes: [RowChange]
-        switch (record.manager, record.info & 0x70) {
-        case (WALRecord.Manager.heap2, 0x50): changes = parser.multiInsert()
-        case (WALRecord.Manager.heap, 0x00): changes = [parser.insert()]
-        case (WALRecord.Manager.heap, 0x10): changes = [parser.delete()]
-        case (WALRecord.Manager.heap, 0x20), (WALRecord.Manager.heap, 0x40): changes = [parser.update()]
+        switch (record.resourceManager, record.info & 0x70) {
+        case (WALRecord.ResourceManagerID.heap2, 0x50): changes = parser.multiInsert()
+        case (WALRecord.ResourceManagerID.heap, 0x00): changes = [parser.insert()]
+        case (WALRecord.ResourceManagerID.heap, 0x10): changes = [parser.delete()]
+        case (WALRecord.ResourceManagerID.heap, 0x20), (WALRecord.ResourceManagerID.heap, 0x40): changes = [parser.update()]
         default: return nil
         }
-        return parser.main.isShort || parser.data.isShort ? nil : changes
+        return parser.main.hasOverrun || parser.data.hasOverrun ? nil : changes
     }
 }
 
@@ -68,19 +68,19 @@ private struct Parser {
     }
 
     private func imageTuple(_ id: TupleID) -> HeapTuple? {
-        record.page(block).flatMap { HeapTuple(page: $0, number: id.offset) }
+        record.pageImage(block).flatMap { HeapTuple(page: $0, number: id.offset) }
     }
 
     mutating func insert() -> RowChange {
         let id = id(block, main.next(UInt16.self))
         let kind: RowChange.Kind = main.next(UInt8.self) & 0x04 != 0 ? .speculativeInsert : .insert
-        return RowChange(kind: kind, newID: id, new: data.left > 0 ? HeapTuple(record, &data) : imageTuple(id))
+        return RowChange(kind: kind, newID: id, new: data.remaining > 0 ? HeapTuple(record, &data) : imageTuple(id))
     }
 
     mutating func multiInsert() -> [RowChange] {
         main.skip(2)
         let count = main.next(UInt16.self)
-        let (start, page) = (data.position, data.left > 0 ? nil : record.page(block))
+        let (start, page) = (data.position, data.remaining > 0 ? nil : record.pageImage(block))
         return (0..<count).map { index in
             // A record that initializes the page omits the offsets.
             let id = id(block, record.info & 0x80 != 0 ? index + 1 : main.next(UInt16.self))
@@ -117,7 +117,7 @@ private struct Parser {
         change.keepsUniqueColumns = lockBits & 0x10 == 0
         // A logically logged update includes the old identity whenever it has changed.
         change.keepsIdentity = flags & 0x1C == 0x10
-        change.new = data.left > 0 ? updatedTuple(flags: flags, from: stored) : imageTuple(newID)
+        change.new = data.remaining > 0 ? updatedTuple(flags: flags, from: stored) : imageTuple(newID)
         return change
     }
 

@@ -38,7 +38,7 @@ struct ToastPointer: Sendable, Hashable {
 
 extension HeapTuple {
     /// Returns one value for each column.
-    func values(_ columns: [KeptCatalog.Column], _ format: WALFormat) -> [RowValue] {
+    func values(_ columns: [CatalogSnapshot.Column], _ format: WALFormat) -> [RowValue] {
         var cursor = DatumCursor(body, origin: columnsStart, hasCompressionMethod: format.version >= 14)
         return columns.indices.map { index in
             if index >= columnCount { return .absent }
@@ -48,7 +48,7 @@ extension HeapTuple {
     }
 
     private func isNull(_ index: Int) -> Bool {
-        mask & 0x0001 != 0 && index / 8 < body.count && body[index / 8] >> UInt8(index % 8) & 1 == 0
+        infomask & 0x0001 != 0 && index / 8 < body.count && body[index / 8] >> UInt8(index % 8) & 1 == 0
     }
 }
 

@@ -9,7 +9,7 @@ struct SQLLiteral {
     private let isUTF8: Bool
     private let characters: [String]
 
-    init(_ database: KeptCatalog.Database) {
+    init(_ database: CatalogSnapshot.Database) {
         isUTF8 = database.encoding == "UTF8"
         characters = database.characters?.count == 128 ? database.characters ?? [] : []
     }

@@ -9,7 +9,7 @@ enum ScalarText {
     static func text(_ bytes: [UInt8], type: UInt32) -> String? {
         var cursor = ByteCursor(bytes)
         let text = text(&cursor, type: type)
-        return cursor.isShort ? nil : text
+        return cursor.hasOverrun ? nil : text
     }
 
     private static func text(_ cursor: inout ByteCursor, type: UInt32) -> String? {
@@ -29,18 +29,18 @@ enum ScalarText {
         case 829, 774: return groups(&cursor, Array(repeating: 1, count: type == 829 ? 6 : 8), separator: ":")
         case 869, 650: return networkAddress(&cursor)
         case 1082: return date(cursor.next(Int32.self))
-        case 1083: return clock(cursor.next(Int64.self).magnitude)
+        case 1083: return timeOfDay(cursor.next(Int64.self).magnitude)
         case 1266:
             // The zone is stored in seconds west of UTC.
             let (time, zone) = (cursor.next(Int64.self), cursor.next(Int32.self))
-            return clock(time.magnitude) + (zone > 0 ? "-" : "+") + clock(UInt64(zone.magnitude) * 1_000_000)
+            return timeOfDay(time.magnitude) + (zone > 0 ? "-" : "+") + timeOfDay(UInt64(zone.magnitude) * 1_000_000)
         case 1114, 1184: return timestamp(cursor.next(Int64.self), zone: type == 1184 ? "+00" : "")
         case 1186:
             let time = cursor.next(Int64.self)
             let (days, months) = (cursor.next(Int32.self), cursor.next(Int32.self))
             // Not every version can parse the extreme values, which also represent infinity.
             guard time.magnitude < 1 << 62 else { return nil }
-            return "\(months) mons \(days < 0 ? "" : "+")\(days) days \(time < 0 ? "-" : "+")\(clock(time.magnitude))"
+            return "\(months) mons \(days < 0 ? "" : "+")\(days) days \(time < 0 ? "-" : "+")\(timeOfDay(time.magnitude))"
         default: return nil
         }
     }
@@ -73,7 +73,7 @@ enum ScalarText {
         if time == .min { return "-infinity" }
         let length = 86_400_000_000 as Int64
         let (days, rest) = time.quotientAndRemainder(dividingBy: length)
-        return day(rest < 0 ? days - 1 : days, clock: " " + clock((rest < 0 ? rest + length : rest).magnitude) + zone)
+        return day(rest < 0 ? days - 1 : days, clock: " " + timeOfDay((rest < 0 ? rest + length : rest).magnitude) + zone)
     }
 
     /// Formats a date given in days since 2000-01-01. The calendar repeats every 400 years, so any date can be mapped
@@ -86,7 +86,7 @@ enum ScalarText {
             + (year > 0 ? "" : " BC")
     }
 
-    private static func clock(_ microseconds: UInt64) -> String {
+    private static func timeOfDay(_ microseconds: UInt64) -> String {
         let (seconds, rest) = microseconds.quotientAndRemainder(dividingBy: 1_000_000)
         let clock = "\((seconds / 3600).padded(2)):\((seconds / 60 % 60).padded(2)):\((seconds % 60).padded(2))"
         return rest == 0 ? clock : clock + "." + rest.padded(6)
@@ -112,7 +112,7 @@ enum NumericText {
             weight = Int(cursor.next(Int16.self))
         }
         var groups: [Int] = []
-        while cursor.left >= 2 { groups.append(Int(cursor.next(Int16.self))) }
+        while cursor.remaining >= 2 { groups.append(Int(cursor.next(Int16.self))) }
         func group(_ index: Int) -> String {
             (groups.indices.contains(index) ? groups[index] : 0).padded(4)
         }
@@ -125,6 +125,6 @@ enum NumericText {
             index += 1
         }
         let text = (isNegative ? "-" : "") + whole + (scale > 0 ? "." + fraction.prefix(scale) : "")
-        return cursor.isShort ? nil : text
+        return cursor.hasOverrun ? nil : text
     }
 }

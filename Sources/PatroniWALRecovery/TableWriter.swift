@@ -12,20 +12,20 @@ struct TableWriter {
     private struct Field {
         /// The position among all columns, including dropped ones.
         var index: Int
-        var column: KeptCatalog.Column
+        var column: CatalogSnapshot.Column
         var name: String
         var type: ValueType?
     }
 
-    let relation: KeptCatalog.Relation
+    let relation: CatalogSnapshot.Relation
     let name: String
     private let fields: [Field]
     private let literal: SQLLiteral
     private let format: WALFormat
     private let forkXID: UInt32
-    private let enums: [KeptCatalog.DataType]
+    private let enums: [CatalogSnapshot.DataType]
 
-    init(_ relation: KeptCatalog.Relation, in database: KeptCatalog.Database, _ format: WALFormat, forkXID: UInt32) {
+    init(_ relation: CatalogSnapshot.Relation, in database: CatalogSnapshot.Database, _ format: WALFormat, forkXID: UInt32) {
         (self.relation, self.format, self.forkXID) = (relation, format, forkXID)
         name = ReplayText.identifier(relation.name)
         literal = SQLLiteral(database)

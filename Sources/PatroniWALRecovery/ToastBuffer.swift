@@ -6,7 +6,7 @@ struct ToastBuffer {
     /// The size limit for all open transactions together.
     private static let sizeLimit = 2 * RowValue.sizeLimit
 
-    private static let columns: [KeptCatalog.Column] = [
+    private static let columns: [CatalogSnapshot.Column] = [
         .init(name: "chunk_id", type: 26, length: 4, alignment: 4),
         .init(name: "chunk_seq", type: 23, length: 4, alignment: 4),
         .init(name: "chunk_data", type: 17, length: -1, alignment: 4),

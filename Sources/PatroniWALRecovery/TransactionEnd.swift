@@ -7,9 +7,9 @@ struct TransactionEnd {
     enum Kind { case committed, aborted, prepared }
 
     var kind: Kind
-    var transaction: UInt32
+    var xid: UInt32
     /// The IDs of its subtransactions. For a commit, those that were rolled back are excluded.
-    var parts: [UInt32] = []
+    var subtransactions: [UInt32] = []
     var time: WallTime
     /// Whether the record is for COMMIT PREPARED or ROLLBACK PREPARED.
     var wasPrepared = false
@@ -18,8 +18,8 @@ struct TransactionEnd {
 
     /// Returns nil for other kinds of record.
     init?(_ record: WALRecord, _ format: WALFormat) {
-        guard record.manager == WALRecord.Manager.transaction, let main = record.parts(format)?.main else { return nil }
-        transaction = record.transaction
+        guard record.resourceManager == WALRecord.ResourceManagerID.transaction, let main = record.parts(format)?.main else { return nil }
+        xid = record.transaction
         var cursor = ByteCursor(record.bytes, main)
         switch record.info & 0x70 {
         case 0x00, 0x30: kind = .committed
@@ -37,14 +37,14 @@ struct TransactionEnd {
         let flags = cursor.next(UInt32.self)
         func has(_ bit: Int) -> Bool { flags >> UInt32(bit) & 1 == 1 }
         if has(0) { cursor.skip(8) }
-        if has(1) { parts = Self.list(&cursor, size: 4) { $0.next(UInt32.self) } }
+        if has(1) { subtransactions = Self.list(&cursor, size: 4) { $0.next(UInt32.self) } }
         if has(2) { removedFiles = Self.list(&cursor, size: 12) { RelationFile(&$0) } }
         if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsSize) }
         if has(3) { cursor.skip(Int(cursor.next(UInt32.self)) * 16) }
         // The record of COMMIT PREPARED belongs to another transaction or to none, so it contains the prepared
         // transaction's ID.
-        if has(4) { (transaction, wasPrepared) = (cursor.next(UInt32.self), true) }
-        if cursor.isShort { return nil }
+        if has(4) { (xid, wasPrepared) = (cursor.next(UInt32.self), true) }
+        if cursor.hasOverrun { return nil }
     }
 
     /// Reads a timestamp. PostgreSQL's epoch is 2000-01-01.
@@ -56,8 +56,8 @@ struct TransactionEnd {
         _ cursor: inout ByteCursor, size: Int, _ read: (inout ByteCursor) -> Element
     ) -> [Element] {
         let count = Int(cursor.next(UInt32.self))
-        guard count * size <= cursor.left else {
-            cursor.skip(cursor.left + 1)
+        guard count * size <= cursor.remaining else {
+            cursor.skip(cursor.remaining + 1)
             return []
         }
         return (0..<count).map { _ in read(&cursor) }
@@ -66,9 +66,9 @@ struct TransactionEnd {
 
 extension WALRecord {
     /// Returns whether the record commits or prepares a transaction that made changes.
-    package func keepsTransaction(_ format: WALFormat) -> Bool {
+    package func commitsOrPrepares(_ format: WALFormat) -> Bool {
         guard let end = TransactionEnd(self, format) else { return false }
-        return end.kind != .aborted && end.transaction != 0
+        return end.kind != .aborted && end.xid != 0
     }
 }
 
@@ -80,7 +80,7 @@ package struct RunningTransactions: Sendable, Hashable {
     var latestCompleted: UInt32
 
     package init?(_ record: WALRecord, _ format: WALFormat) {
-        guard record.manager == WALRecord.Manager.standby, record.info & 0xF0 == 0x10,
+        guard record.resourceManager == WALRecord.ResourceManagerID.standby, record.info & 0xF0 == 0x10,
             let main = record.parts(format)?.main
         else { return nil }
         var cursor = ByteCursor(record.bytes, main)
@@ -88,7 +88,7 @@ package struct RunningTransactions: Sendable, Hashable {
         next = cursor.next(UInt32.self)
         oldest = cursor.next(UInt32.self)
         latestCompleted = cursor.next(UInt32.self)
-        if cursor.isShort { return nil }
+        if cursor.hasOverrun { return nil }
     }
 
     /// Compares transaction IDs modulo 2^32, because they wrap around.

@@ -29,7 +29,7 @@ struct TransactionHorizon {
 }
 
 extension WALRecord {
-    package var isShutdownCheckpoint: Bool { manager == Manager.log && info & 0xF0 == 0x00 }
+    package var isShutdownCheckpoint: Bool { resourceManager == ResourceManagerID.xlog && info & 0xF0 == 0x00 }
 
     /// The position of `nextXid` in a checkpoint record is the same from PostgreSQL 13 to 18.
     fileprivate func nextXIDAtShutdown(_ format: WALFormat) -> UInt32? {
@@ -37,6 +37,6 @@ extension WALRecord {
         var cursor = ByteCursor(bytes, main)
         cursor.skip(24)
         let next = cursor.next(UInt32.self)
-        return cursor.isShort ? nil : next
+        return cursor.hasOverrun ? nil : next
     }
 }

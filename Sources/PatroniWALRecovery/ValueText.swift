@@ -33,7 +33,7 @@ struct ValueText {
         case 1560, 1562:
             var cursor = ByteCursor(bytes)
             let count = Int(cursor.next(UInt32.self))
-            guard !cursor.isShort, count <= min(cursor.left * 8, Self.lengthLimit) else { return nil }
+            guard !cursor.hasOverrun, count <= min(cursor.remaining * 8, Self.lengthLimit) else { return nil }
             return (0..<count).map { 0x30 + (bytes[4 + $0 / 8] >> UInt8(7 - $0 % 8) & 1) }
         default: return ScalarText.text(bytes, type: type.definition.oid).map { Array($0.utf8) }
         }
@@ -71,7 +71,7 @@ struct ValueText {
         guard rank <= 6 else { return nil }
         let sizes = (0..<rank).map { _ in Int(header.next(UInt32.self)) }
         let lowerBounds = (0..<rank).map { _ in Int(header.next(Int32.self)) }
-        guard !header.isShort, !sizes.contains(0) else { return nil }
+        guard !header.hasOverrun, !sizes.contains(0) else { return nil }
         if rank == 0 { return Array("{}".utf8) }
         // The number of elements in a subarray of each dimension, innermost first.
         var strides: [Int] = []
@@ -81,7 +81,7 @@ struct ValueText {
         }
         let count = strides[rank - 1]
         let bitmap = dataOffset == 0 ? nil : header.take((count + 7) / 8)
-        guard !header.isShort else { return nil }
+        guard !header.hasOverrun else { return nil }
         var cursor = DatumCursor(bytes, origin: -4, position: header.position)
         cursor.align(8)
         var result: [UInt8] = []
@@ -115,7 +115,7 @@ struct ValueText {
         let count = Int(header.next(UInt32.self))
         header.skip(4 * max(0, count - 1))
         let flags = bytes[header.take(count)]
-        guard !header.isShort else { return nil }
+        guard !header.hasOverrun else { return nil }
         var cursor = DatumCursor(bytes, origin: -4, position: header.position)
         var result: [UInt8] = [0x7B]
         for flag in flags {

@@ -10,9 +10,9 @@ import PatroniWALRecovery
 enum Main {
     static func main() {
         LossDecoderProgram(Array(CommandLine.arguments.dropFirst()))?.start()
-        if ControlProgram.isMeant(by: CommandLine.arguments.first) { ControlProgram.start() }
+        if ControlProgram.isInvoked(as: CommandLine.arguments.first) { ControlProgram.start() }
         HelperProgram(startedAs: CommandLine.arguments.first)?.start()
-        MachineProgram(Array(CommandLine.arguments.dropFirst()))?.start()
+        NodeCommandLine(Array(CommandLine.arguments.dropFirst()))?.start()
         PatroniCommand.start()
     }
 }

@@ -31,8 +31,8 @@ import Testing
             scope: "demo", name: "a", restAPI: RestAPISettings(listen: local, connectAddress: local),
             postgres: PostgresSettings(
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
-            store: .embedded(EmbeddedStoreSettings(path: FilePath(path))))
-        let dcs = try StoreFactory.make(
+            dcs: .embedded(EmbeddedStoreSettings(path: FilePath(path))))
+        let dcs = try DCSFactory.make(
             configuration: configuration, isControl: false, time: SystemTime(), logger: Logger(label: "test"),
             environment: [:])
         let cluster = try await dcs.readCluster(by: SystemTime().now + .seconds(60))
@@ -63,6 +63,6 @@ import Testing
         #expect(cluster.leader?.name == "a")
         #expect(try #require(cluster.initialize.identifier).text == stored["initialize"])
         #expect(try #require(cluster.claimedTimeline).description == stored["timeline"])
-        #expect(cluster.complaints == [])
+        #expect(cluster.warnings == [])
     }
 }

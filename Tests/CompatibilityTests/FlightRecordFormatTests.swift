@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test func `every reason has a text of its own, and isNoAction agrees with that text`() throws {
-        let turns = try Fixture("647a002b/flight.jsonl").lines().compactMap { try FlightEntry(line: $0).turn }
+        let turns = try Fixture("647a002b/flight.jsonl").lines().compactMap { try FlightEntry(line: $0).cycle }
         let reasons = turns.flatMap(\.steps).compactMap(\.verdict.decision.reason)
         #expect(reasons.count > 140)
         for reason in reasons + [

@@ -17,7 +17,7 @@ import Testing
 
     @Test func `the systemd unit names`() throws {
         let units = ["patroni.service", "patroni-etcd.service", "patroni-care.service", "patroni-door.service"]
-        #expect([Services.agent, Services.etcd, Services.care, Services.door] == units)
+        #expect([Services.agent, Services.etcd, Services.maintenance, Services.joinService] == units)
         for unit in units {
             #expect(try Fixture("../../deploy/systemd/\(unit)").lines().contains("[Service]"))
         }

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("Files of a provisioned node") struct NodeFileTests {
     private let directory: ScratchDirectory
-    private var layout: Layout { Layout(root: FilePath(directory.path)) }
+    private var layout: NodeLayout { NodeLayout(root: FilePath(directory.path)) }
 
     init() throws { directory = try ScratchDirectory() }
 
@@ -18,7 +18,7 @@ import Testing
     func `the node record, with every role and setup step`(_ commit: String) throws {
         for text in try Fixture("\(commit)/machine.jsonl").lines() {
             let rewritten = try directory.rewrite(
-                text, as: "var/lib/patroni/machine.json", read: { try MachineRecord.read(layout) },
+                text, as: "var/lib/patroni/machine.json", read: { try NodeRecord.read(layout) },
                 write: { try $0?.write(layout) })
             #expect(try JSON.parse(text).paths(missingFrom: JSON.parse(rewritten)) == [])
         }
@@ -27,7 +27,7 @@ import Testing
     @Test func `the join tokens`() throws {
         let text = try Fixture("647a002b/tokens.json").text()
         try directory.write(text, to: "var/lib/patroni/tokens.json")
-        let rows = TokenFile(host: Host(layout: layout)).valid.map { token, expiry -> JSON in
+        let rows = TokenFile(host: Host(layout: layout)).validTokens.map { token, expiry -> JSON in
             ["token": .string(token.description), "ends": .string(expiry.iso8601())]
         }
         #expect(try JSON.parse(text) == .array(rows))

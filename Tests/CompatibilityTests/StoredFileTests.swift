@@ -22,7 +22,7 @@ import Testing
 
     @Test func `the lease file`() throws {
         let text = try Fixture("1e52079b/patroni.lease").text()
-        let note = try #require(LeaseNote(text, of: "a", boot: "BOOT"))
+        let note = try #require(PersistedLease(text, of: "a", boot: "BOOT"))
         #expect(note.text(boot: "BOOT") == text)
     }
 
@@ -40,14 +40,14 @@ import Testing
     @Test func `the catalog of kept WAL`() throws {
         for line in try Fixture("647a002b/catalog.jsonl").lines() {
             let stored = try JSON.parse(line)
-            #expect(stored.paths(missingFrom: try JSON(encoding: stored.decoded(KeptCatalog.self))) == [])
+            #expect(stored.paths(missingFrom: try JSON(encoding: stored.decoded(CatalogSnapshot.self))) == [])
         }
     }
 
     @Test func `the table definitions that preceded the catalog`() throws {
         let text = try Fixture("1e52079b/tables.json").text()
         let rewritten = try directory.rewrite(
-            text, as: "tables.json", read: { try KeptTables(in: FilePath(directory.path)) },
+            text, as: "tables.json", read: { try CatalogFiles(in: FilePath(directory.path)) },
             write: { try $0.write(in: FilePath(directory.path)) })
         let (old, new) = (try JSON.parse(text)["files"], try JSON.parse(rewritten)["files"])
         #expect(try #require(old).paths(missingFrom: new) == [])
@@ -73,13 +73,13 @@ import Testing
     @Test func `the bin_dir override after an upgrade`() throws {
         let text = try Fixture("1e52079b/data.bin_dir").text()
         try directory.write(text, to: "data.bin_dir")
-        #expect(ProgramsNote.read(FilePath(dataDirectory))?.text == text)
+        #expect(BinDirectoryOverride.read(FilePath(dataDirectory))?.text == text)
     }
 
     @Test func `the record of an unfinished clone`() throws {
         let text = try Fixture("647a002b/data.copying").text()
         let rewritten = try directory.rewrite(
-            text, as: "data.copying", read: { CopyRecord.read(FilePath(dataDirectory)) },
+            text, as: "data.copying", read: { CloneMarker.read(FilePath(dataDirectory)) },
             write: { try $0?.write(FilePath(dataDirectory)) })
         #expect(rewritten == text)
     }

@@ -5,7 +5,7 @@ import SystemPackage
 
 struct Consul: Sendable {
     /// Nil where `scripts/install-dependencies` could not fetch it.
-    static let program = Machine.findProgram("consul")
+    static let program = SystemInfo.findExecutable("consul")
 
     let port: Int
     let daemon: Daemon

@@ -25,7 +25,7 @@ struct Lab: Sendable {
 
     /// The absolute path as a relative one from the working directory.
     static func seenFromHere(_ path: String) -> String {
-        let depth = Machine.workingDirectory.components.count
+        let depth = SystemInfo.workingDirectory.components.count
         return String(repeating: "../", count: depth) + path.dropFirst()
     }
 

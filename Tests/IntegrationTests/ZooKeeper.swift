@@ -6,7 +6,7 @@ import SystemPackage
 struct ZooKeeper: Sendable {
     private static let library = "/usr/share/java/zookeeper.jar"
     /// Nil where Debian's package isn't installed.
-    static let java = FileReading.exists(FilePath(library)) ? Machine.findProgram("java") : nil
+    static let java = FileReading.exists(FilePath(library)) ? SystemInfo.findExecutable("java") : nil
 
     let port: Int
     let daemon: Daemon

@@ -16,7 +16,7 @@ struct Certificates: Sendable {
     /// The certificate is for the service's names and address; for the single API servers' addresses only if they are
     /// named, which in many clusters they are not.
     init(in folder: String, addresses: [String]) async throws {
-        guard let openssl = Machine.findProgram("openssl") else {
+        guard let openssl = SystemInfo.findExecutable("openssl") else {
             throw TestServerError(description: "openssl is missing")
         }
         let names =

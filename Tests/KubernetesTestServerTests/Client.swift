@@ -15,7 +15,7 @@ struct TestClient: Sendable {
 
     init(_ address: Endpoint, authority: String, token: String?) throws {
         var tls = ClientTLSSettings()
-        tls.authorities = FilePath(authority)
+        tls.caFile = FilePath(authority)
         // The certificate names the service; the single API servers are reached by address.
         tls.verifiesHostname = false
         http = try HTTPTransport(tls: tls)
@@ -32,7 +32,7 @@ struct TestClient: Sendable {
 
     func ask(
         _ method: HTTPRequest.Method, _ path: String, _ body: JSON? = nil, type: String? = nil, seconds: Int = 100
-    ) async throws -> HTTPAnswer {
+    ) async throws -> HTTPClientResponse {
         let type = type ?? (body == nil ? nil : method == .patch ? Self.strategic : "application/json")
         return try await http.send(
             request(method, path, body, type), by: SystemTime().now + .seconds(seconds), maximumBody: 4 << 20)

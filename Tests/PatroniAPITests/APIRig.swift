@@ -17,7 +17,7 @@ import Testing
 /// An agent that only keeps notes. Its store is a value that tests set.
 final class NotingBackend: APIBackend {
     struct Notes {
-        var cluster: Result<Cluster, StoreFailure> = .success(Cluster())
+        var cluster: Result<Cluster, DCSError> = .success(Cluster())
         var calls: [String] = []
         var writeOutcome = WriteOutcome.written(KeyVersion(8))
         /// What the next writes of the configuration meet, before ``writeOutcome``.
@@ -37,8 +37,8 @@ final class NotingBackend: APIBackend {
         var hasConnection = true
         var heard: MemberName?
         var lost: [LostChanges] = []
-        var heartbeat = HeartbeatAnswer.promised(.seconds(2))
-        var failsafe = FailsafeAnswer.accepted(LSN(77), for: .seconds(30))
+        var heartbeat = HeartbeatResponse.promised(.seconds(2))
+        var failsafe = FailsafeConsent.accepted(LSN(77), for: .seconds(30))
         /// What the loop makes of a failover request.
         var onWake: (@Sendable (inout Cluster) -> Void)?
     }
@@ -59,7 +59,7 @@ final class NotingBackend: APIBackend {
     }
     private func note(_ call: String) { change { $0.calls.append(call) } }
 
-    func take(_ notice: CitusNotice) async {
+    func handle(_ notice: CitusNotice) async {
         note("citus \(notice.kind.rawValue) of \(notice.leader) in group \(notice.group)")
     }
 
@@ -73,16 +73,16 @@ final class NotingBackend: APIBackend {
         let notes = notes.withLock { $0 }
         return ServerReading(
             status: notes.hasConnection ? notes.server ?? snapshot.server : nil, walSenders: snapshot.walSenders,
-            asked: asked)
+            requestedAt: asked)
     }
     func flightLog() async -> FlightLog { notes.withLock { $0.flight } }
     func explain(_ setting: String) async -> SettingExplanation? {
         SettingExplanation(setting, SettingSources(dynamic: ["ttl": 40], file: [:], environment: [:]))
     }
-    func examine(_ question: UpgradeQuestion) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.notice, "asked for \(question.version) in \(question.programs ?? "any place")")])
+    func checkUpgrade(_ question: UpgradeRequest) async -> UpgradeReport {
+        UpgradeReport([UpgradeFinding(.notice, "asked for \(question.version) in \(question.binDirectory ?? "any place")")])
     }
-    func readCluster() async throws(StoreFailure) -> Cluster { try notes.withLock { $0.cluster }.get() }
+    func readCluster() async throws(DCSError) -> Cluster { try notes.withLock { $0.cluster }.get() }
 
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome {
         note("config \(values.text()) if \(ifVersion?.text ?? "any")")
@@ -106,13 +106,13 @@ final class NotingBackend: APIBackend {
     func lostChanges() async -> [LostChanges] { notes.withLock { $0.lost } }
 
     func page(_ path: String, of member: Member) async -> JSON? { nil }
-    func tryWriting(_ kind: WriteTrialKind) async -> WriteReport? {
-        if kind == .writing { note("write") } else { change { $0.looks += 1 } }
+    func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
+        if kind == .commit { note("write") } else { change { $0.looks += 1 } }
         return notes.withLock { $0.writes }
     }
-    func farewell(of leader: MemberName) async { note("farewell of \(leader)") }
-    func heardLeader() async -> MemberName? { notes.withLock { $0.heard } }
-    func heartbeat(of leader: MemberName, on version: KeyVersion?) async -> HeartbeatAnswer {
+    func handleStepDown(of leader: MemberName) async { note("farewell of \(leader)") }
+    func reachableLeader() async -> MemberName? { notes.withLock { $0.heard } }
+    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")")
         return notes.withLock { $0.heartbeat }
     }
@@ -144,12 +144,12 @@ final class NotingBackend: APIBackend {
         return notes.withLock { $0.reinitializeRefusal }
     }
 
-    func playDead() async -> String? {
+    func simulateFailure() async -> String? {
         note("play dead")
         return nil
     }
 
-    func failsafe(_ notice: FailsafeNotice) async -> FailsafeAnswer {
+    func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent {
         note("failsafe \(notice.json.text())")
         return notes.withLock { $0.failsafe }
     }
@@ -173,7 +173,7 @@ final class APIRig: Sendable {
         var snapshot = snapshot
         let now = SystemTime().now
         snapshot.serverSeen = now
-        snapshot.nextTurn = now + .seconds(600)
+        snapshot.nextCycle = now + .seconds(600)
         if snapshot.leaderUntil != nil { snapshot.leaderUntil = now + .seconds(600) }
         status = StatusHolder(snapshot)
         backend = NotingBackend(status)
@@ -189,7 +189,7 @@ final class APIRig: Sendable {
     func send(
         _ method: HTTPRequest.Method, _ path: String, _ body: String? = nil,
         headers: [(name: String, value: String)] = []
-    ) async throws -> HTTPAnswer {
+    ) async throws -> HTTPClientResponse {
         let request = HTTPRequest(
             method, "http://127.0.0.1:\(port)\(path)", headers: headers, body: body.map { Array($0.utf8) })
         return try await http.send(request, by: SystemTime().now + .seconds(100))
@@ -232,7 +232,7 @@ func threeMembers(_ configuration: JSONObject = ["ttl": 30, "loop_wait": 10]) ->
 func peer(_ name: MemberName, nofailover: Bool = false, watchdogFailed: Bool = false) -> PeerStatus {
     PeerStatus(
         name: name,
-        answer: PeerAnswer(
+        response: PeerResponse(
             isInRecovery: true, position: LSN(5), timeline: Timeline(1),
             tags: Tags(nofailover ? ["nofailover": true] : [:]), hasWatchdogFailed: watchdogFailed))
 }

@@ -63,7 +63,7 @@ import Testing
 
     @Test func `HEAD and OPTIONS answer as GET where the status says it all`() async throws {
         try await withAPI { rig in
-            for route in Route.table where route.isCheck {
+            for route in Route.table where route.isHealthCheck {
                 let status = try await rig.send(.get, "/\(route.name)").status
                 for method in [HTTPRequest.Method.head, .options] {
                     let answer = try await rig.send(method, "/\(route.name)")
@@ -173,7 +173,7 @@ import Testing
             }
             let before = try await status()
             control.credentials?.password = "new"
-            try await client.follow(control)
+            try await client.reload(control)
             let after = try await status()
             #expect(before == 401 && after == 202)
             await client.shutdown()
@@ -192,8 +192,8 @@ import Testing
                         ], by: SystemTime().now + .seconds(100))
                     #expect(answers.map(\.name) == ["p1", "gone", "p0", "silent", "stopped"])
                     #expect(answers.map(\.isReachable) == [true, false, true, false, false])
-                    #expect(answers[0].answer?.isInRecovery == true)
-                    #expect(answers[2].answer?.position == LSN(50_615_896))
+                    #expect(answers[0].response?.isInRecovery == true)
+                    #expect(answers[2].response?.position == LSN(50_615_896))
                 }
             }
         }

@@ -103,13 +103,13 @@ import Testing
         try await withAPI { rig in
             rig.backend.change {
                 $0.cluster = .success(threeMembers(["ttl": 30]))
-                $0.firstOutcomes = [.conflict, .unknown(StoreFailure(.unreachable, "no answer")), .written(nil)]
+                $0.firstOutcomes = [.conflict, .unknown(DCSError(.unreachable, "no answer")), .written(nil)]
             }
             let answer = try await rig.ask(.patch, "/config", #"{"pause": true}"#)
             #expect(answer == Answer(status: 200, body: #"{"ttl": 30, "pause": true}"#))
             let write = #"config {"ttl":30,"pause":true} if 7"#
             #expect(rig.backend.calls == [write, write, write, "wake"])
-            rig.backend.change { $0.writeOutcome = .unknown(StoreFailure(.unreachable, "no answer")) }
+            rig.backend.change { $0.writeOutcome = .unknown(DCSError(.unreachable, "no answer")) }
             #expect(try await rig.ask(.patch, "/config", #"{"pause": null, "ttl": 20}"#).status == 503)
         }
     }
@@ -124,7 +124,7 @@ import Testing
             }
             let conflict = try await rig.ask(.patch, "/config", #"{"ttl": 20}"#)
             #expect(conflict.status == 409)
-            rig.backend.change { $0.cluster = .failure(StoreFailure(.unreachable, "away")) }
+            rig.backend.change { $0.cluster = .failure(DCSError(.unreachable, "away")) }
             let away = try await rig.ask(.patch, "/config", #"{"ttl": 20}"#)
             #expect(away.status == 503)
         }
@@ -155,7 +155,7 @@ import Testing
             let new = try await rig.ask(.put, "/config", #"{"loop_wait": 5}"#)
             #expect(new == Answer(status: 200, body: #"{"loop_wait": 5}"#))
             #expect(rig.backend.calls == [#"config {"loop_wait":5} if any"#])
-            rig.backend.change { $0.writeOutcome = .unknown(StoreFailure(.unreachable, "away")) }
+            rig.backend.change { $0.writeOutcome = .unknown(DCSError(.unreachable, "away")) }
             let failed = try await rig.ask(.put, "/config", #"{"loop_wait": 6}"#)
             #expect(failed.status == 502)
         }
@@ -228,7 +228,7 @@ import Testing
     @Test func `a restart that is not done says why`() async throws {
         try await withAPI { rig in
             rig.backend.change {
-                $0.restart = .notDone("restart conditions are not satisfied")
+                $0.restart = .notRestarted("restart conditions are not satisfied")
                 $0.scheduled = false
                 $0.cluster = .success(threeMembers(["pause": true]))
             }
@@ -296,7 +296,7 @@ import Testing
             #expect(accepted.header("ttl") == "30")
             let call = #"failsafe {"name":"p0","conn_url":"postgres://a","api_url":"http://a","slots":{"p1":5}}"#
             #expect(rig.backend.calls == [call])
-            rig.backend.change { $0.failsafe = .refused(.leadsItself) }
+            rig.backend.change { $0.failsafe = .refused(.selfIsLeader) }
             let refused = try await rig.ask(.post, "/failsafe", body)
             #expect(refused == Answer(status: 500, body: "Running as a leader"))
             let nobody = try await rig.ask(.post, "/failsafe", #"{"x": 1}"#)
@@ -337,19 +337,19 @@ import Testing
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
             let deadline = time.now + .seconds(30)
             #expect(
-                await client.heartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .promised(.seconds(2)))
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .promised(.seconds(2)))
             #expect(rig.backend.calls.last == "heartbeat of p0 on 7")
             rig.backend.change { $0.heartbeat = .sealed }
-            #expect(await client.heartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)
+            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)
             rig.backend.change { $0.heartbeat = .refused }
-            #expect(await client.heartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .refused)
-            #expect(await client.whoHears("p0", among: [member], by: deadline) == [])
+            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .refused)
+            #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             rig.backend.change { $0.heard = "p0" }
-            #expect(await client.whoHears("p0", among: [member], by: deadline) == ["p1"])
+            #expect(await client.membersReaching("p0", among: [member], by: deadline) == ["p1"])
             // A Patroni has no such page.
             member.apiURL = "http://127.0.0.1:1/patroni"
-            #expect(await client.heartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == nil)
-            #expect(await client.whoHears("p0", among: [member], by: deadline) == [])
+            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == nil)
+            #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             await client.shutdown()
         }
     }

@@ -228,7 +228,7 @@ enum Who: String, CaseIterable {
     }
 
     private func ready(_ snapshot: StatusSnapshot, _ query: HealthCheck.Query = [], after: Int64 = 0) -> Bool {
-        HealthCheck(snapshot, now: noon + .seconds(after)).whyNotReady(query) == nil
+        HealthCheck(snapshot, now: noon + .seconds(after)).notReadyReason(query) == nil
     }
 
     @Test func `the leader and a streaming replica are ready`() {
@@ -247,7 +247,7 @@ enum Who: String, CaseIterable {
                 $0.server = .stopped
             }
             #expect(!ready(failed))
-            #expect(HealthCheck(failed, now: noon).whyNotReady()?.contains(state.rawValue) == true)
+            #expect(HealthCheck(failed, now: noon).notReadyReason()?.contains(state.rawValue) == true)
         }
         // It holds the key, but says nothing: the lease is good for longer than the last answer.
         let hung = StatusSnapshot.primary { $0.leaderUntil = $0.serverSeen + .seconds(1000) }
@@ -291,7 +291,7 @@ enum Who: String, CaseIterable {
         #expect(!ready(snapshot, [("mode", "other")]))
         #expect(ready(snapshot, [("lag", "2MB")]))
         #expect(!ready(snapshot, [("lag", "1MB")]))
-        let reason = HealthCheck(snapshot, now: noon).whyNotReady()
+        let reason = HealthCheck(snapshot, now: noon).notReadyReason()
         #expect(reason == "Replication apply lag 2000000 exceeds maximum allowable 1048576")
     }
 }

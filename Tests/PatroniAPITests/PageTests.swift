@@ -116,10 +116,10 @@ import Testing
     }
 
     @Test func `another member reads from the page what it needs`() throws {
-        let primary = try #require(PeerAnswer(statusPage: .object(StatusPage.json(.primary(), now: noon))))
+        let primary = try #require(PeerResponse(statusPage: .object(StatusPage.json(.primary(), now: noon))))
         #expect(!primary.isInRecovery)
         #expect(primary.position == LSN(50_615_896))
-        let replica = try #require(PeerAnswer(statusPage: .object(StatusPage.json(.replica(), now: noon))))
+        let replica = try #require(PeerResponse(statusPage: .object(StatusPage.json(.replica(), now: noon))))
         #expect(replica.isInRecovery)
         #expect(replica.timeline == Timeline(1))
     }
@@ -136,7 +136,7 @@ import Testing
     }
 
     private func page(_ keys: [String: StoredKey], _ configuration: JSONObject = [:]) -> String {
-        ClusterPage(cluster: Cluster(keys: keys), settings: ClusterSettings(dynamic: configuration))
+        ClusterOverview(cluster: Cluster(keys: keys), settings: ClusterSettings(dynamic: configuration))
             .json(scope: "batman").text(.spaced)
     }
 
@@ -198,7 +198,7 @@ import Testing
         var keys = streaming
         keys["members/p0"] = member(
             0, #""state":"running","role":"standby_leader","replication_state":"streaming","xlog_location":5"#)
-        let rows = ClusterPage(
+        let rows = ClusterOverview(
             cluster: Cluster(keys: keys), settings: ClusterSettings(dynamic: ["standby_cluster": ["host": "x"]])
         ).rows
         #expect(rows.map(\.role) == [.standbyLeader, .replica])
@@ -211,7 +211,7 @@ import Testing
             "status": key(#"{"optime":5}"#), "members/a": key("nonsense"),
             "members/b": member(1, #""state":"running","xlog_location":9"#),
         ]
-        let rows = ClusterPage(cluster: Cluster(keys: keys), settings: ClusterSettings()).rows
+        let rows = ClusterOverview(cluster: Cluster(keys: keys), settings: ClusterSettings()).rows
         #expect(rows[0].state == "")
         #expect(rows[0].progress?.current == .unknown)
         #expect(rows[1].progress?.current == .known(LSN(9), lag: .zero))
@@ -253,10 +253,10 @@ import Testing
             $0.settings.synchronousMode = .quorum
             var cluster = threeMembers()
             cluster.sync = SyncState(leader: "p0", quorum: 0, standbys: ["p1"])
-            for index in cluster.members.indices { cluster.members[index].sealing = SealingNotice() }
+            for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
             $0.cluster = cluster
             $0.sealing.takeovers = 3
-            $0.sealing.holds = 2
+            $0.sealing.suspensions = 2
         }
         func value(_ name: String) -> String? {
             let lines = Metrics.text(snapshot, now: noon).split(separator: "\n")
@@ -274,7 +274,7 @@ import Testing
     @Test func `whether writes get through stands behind Patroni's metrics, unless it is not known`() {
         let cases: [(outcome: WriteReport.Outcome, value: String?)] = [
             (.written, "0"), (.unconfirmed, "1"), (.readOnly("default_transaction_read_only"), "1"),
-            (.refused("all connections are taken"), "1"), (.silent(""), "1"), (.unasked("no password"), nil),
+            (.refused("all connections are taken"), "1"), (.timedOut(""), "1"), (.loginRefused("no password"), nil),
         ]
         let patronis = Metrics.text(.primary(), now: noon)
         for (outcome, value) in cases {

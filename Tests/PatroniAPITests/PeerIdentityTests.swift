@@ -11,7 +11,7 @@ import TestSupport
 import Testing
 
 @Suite("Peer identity", .fewAtATime) struct PeerIdentityTests {
-    private static let notice = FailsafeNotice(name: "p0", connectionURL: nil, apiURL: nil)
+    private static let notice = FailsafeRequest(name: "p0", connectionURL: nil, apiURL: nil)
 
     /// Sends the requests of the leader p0 for its replica p1 to a server with this snapshot.
     private func responses(from snapshot: StatusSnapshot) async throws -> (accepted: [Bool], calls: [String]) {
@@ -25,15 +25,15 @@ import Testing
             member.apiURL = url
             member.instance = AgentInstance(id: "1", origin: "host", since: WallTime(microseconds: 0))
             rig.backend.change { $0.heard = "p0" }
-            let failsafe = await client.failsafe(Self.notice, to: ["p1": url], by: deadline)
+            let failsafe = await client.requestFailsafeConsent(Self.notice, to: ["p1": url], by: deadline)
             result.accepted = [
                 await client.status(of: [member], by: deadline).allSatisfy(\.isReachable),
-                await client.heartbeat(of: "p0", on: nil, to: member, by: deadline) == .promised(Heartbeat.promise),
-                await client.whoHears("p0", among: [member], by: deadline) == ["p1"],
+                await client.sendHeartbeat(of: "p0", on: nil, to: member, by: deadline) == .promised(Heartbeat.promiseDuration),
+                await client.membersReaching("p0", among: [member], by: deadline) == ["p1"],
                 await client.isAlive(member, by: deadline),
-                FailsafeAnswers(failsafe).areUnanimous,
+                FailsafeResponses(failsafe).areUnanimous,
             ]
-            await client.sayFarewell(of: "p0", to: [member], by: deadline)
+            await client.announceStepDown(of: "p0", to: [member], by: deadline)
             result.calls = rig.backend.calls
         }
         await client.shutdown()

@@ -128,7 +128,7 @@ import Testing
 
     @Test func `without the store the cluster is a 503 that says so`() async throws {
         try await withAPI { rig in
-            rig.backend.change { $0.cluster = .failure(StoreFailure(.unreachable, "etcd is away")) }
+            rig.backend.change { $0.cluster = .failure(DCSError(.unreachable, "etcd is away")) }
             let answer = try await rig.ask(.get, "/cluster")
             #expect(answer.status == 503)
             #expect(answer.body.contains("etcd is away"))
@@ -148,7 +148,7 @@ import Testing
             let history = try await rig.ask(.get, "/history")
             let row = #"[[1, 50616288, "no recovery target specified", "2026-11-21T04:58:15.453429+00:00", "p1"]]"#
             #expect(history == Answer(status: 200, body: row))
-            rig.backend.change { $0.cluster = .failure(StoreFailure(.unreachable, "etcd is away")) }
+            rig.backend.change { $0.cluster = .failure(DCSError(.unreachable, "etcd is away")) }
             let remembered = try await rig.ask(.get, "/history")
             #expect(remembered == Answer(status: 200, body: "[]"))
             let missing = try await rig.send(.get, "/config")

@@ -30,7 +30,7 @@ import Testing
                     return
                 }
                 for event in [FlightEntry.Event.requested(.promote), .ended(.promote, .failed("why"), took: .zero)] {
-                    notes.flight.note(FlightEntry(at: tail.at, member: "p0", event: event))
+                    notes.flight.record(FlightEntry(at: tail.at, member: "p0", event: event))
                 }
                 notes.writes = WriteReport(.readOnly("default_transaction_read_only"), at: tail.at, commitLevel: "on")
                 notes.lost = [LostChanges(tail, [], problem: nil)]

@@ -33,7 +33,7 @@ extension StatusSnapshot {
                     recovery: .primary(position: LSN(50_615_896)), timeline: Timeline(1), version: 150018,
                     postmasterStart: wallTime("2026-11-21 04:55:23.273307+00:00"))),
             serverSeen: noon, systemIdentifier: SystemIdentifier("7710483870606236206"), cluster: batman(),
-            dcsLastSeen: 1_795_237_023, tags: batmanTags, leaderUntil: noon + .seconds(20), nextTurn: noon + .seconds(5)
+            dcsLastSeen: 1_795_237_023, tags: batmanTags, leaderUntil: noon + .seconds(20), nextCycle: noon + .seconds(5)
         )
         snapshot.walSenders = [
             WalSender(
@@ -49,7 +49,7 @@ extension StatusSnapshot {
         var snapshot = StatusSnapshot(
             name: "p1", scope: "batman", version: "4.1.5", state: .running, role: .replica,
             server: .stopped, serverSeen: noon, systemIdentifier: SystemIdentifier("7710483870606236206"),
-            cluster: batman(), dcsLastSeen: 1_795_237_024, tags: batmanTags, nextTurn: noon + .seconds(5))
+            cluster: batman(), dcsLastSeen: 1_795_237_024, tags: batmanTags, nextCycle: noon + .seconds(5))
         snapshot.standby { _ in }
         change(&snapshot)
         return snapshot

@@ -113,7 +113,7 @@ import Testing
                 $0.cluster = .success(threeMembers())
                 $0.peers = [
                     peer("p1", nofailover: true), peer("p2", watchdogFailed: true),
-                    PeerStatus(name: "p3", answer: nil),
+                    PeerStatus(name: "p3", response: nil),
                 ]
             }
             let answer = try await rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
@@ -191,7 +191,7 @@ import Testing
             rig.backend.change {
                 $0.cluster = .success(threeMembers())
                 $0.peers = [peer("p1")]
-                $0.writeOutcome = .unknown(StoreFailure(.unreachable, "away"))
+                $0.writeOutcome = .unknown(DCSError(.unreachable, "away"))
             }
             let answer = try await rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
             #expect(answer == Answer(status: 503, body: "failed to write failover key into DCS"))

@@ -16,12 +16,12 @@ import Testing
         var snapshot = StatusSnapshot.replica()
         (snapshot.state, snapshot.server, snapshot.conditions) = (state, .stopped, conditions)
         let (now, wallTime) = (snapshot.serverSeen, WallTime(secondsSince1970: 0))
-        var memory = Memory()
-        memory.ended(job, outcome, at: now, settings: ClusterSettings())
+        var memory = RuleMemory()
+        memory.recordJobEnd(job, outcome, at: now, settings: ClusterSettings())
         let observation = Observation(
-            now: now, wallTime: wallTime, me: "p1", store: .cluster(Cluster()), directory: .empty, server: .stopped)
+            now: now, wallTime: wallTime, me: "p1", dcs: .cluster(Cluster()), directory: .empty, server: .stopped)
         var log = FlightLog()
-        _ = log.note(TurnRecord(observation: observation, memory: memory, steps: []), role: .replica)
+        _ = log.record(CycleRecord(observation: observation, memory: memory, steps: []), role: .replica)
         return WhyPage(snapshot: snapshot, log: log, now: wallTime).json
     }
 

@@ -12,7 +12,7 @@ import Testing
 
 @Suite("Why") struct WhyTests {
     /// A standby of a cluster that p0 leads, at the end of a turn that settled.
-    private static func turn(_ leader: MemberName, at second: Int) throws -> TurnRecord {
+    private static func turn(_ leader: MemberName, at second: Int) throws -> CycleRecord {
         let identifier = try #require(SystemIdentifier("7000000000000000001"))
         var cluster = threeMembers()
         cluster.initialize = .done(identifier)
@@ -22,22 +22,22 @@ import Testing
             timeline: Timeline(1), version: 150_018)
         let now = Observation(
             now: Moment(nanoseconds: Int64(second) * 1_000_000_000),
-            wallTime: WallTime(secondsSince1970: 1_795_262_400 + Int64(second)), me: "p1", store: .cluster(cluster),
-            directory: .holds(ControlData(systemIdentifier: identifier, state: .inArchiveRecovery)),
+            wallTime: WallTime(secondsSince1970: 1_795_262_400 + Int64(second)), me: "p1", dcs: .cluster(cluster),
+            directory: .initialized(ControlData(systemIdentifier: identifier, state: .inArchiveRecovery)),
             server: .running(standby))
-        var turn = Turn(now, Memory())
-        var record = TurnRecord(observation: now, memory: Memory(), steps: [])
+        var turn = Cycle(now, RuleMemory())
+        var record = CycleRecord(observation: now, memory: RuleMemory(), steps: [])
         let first = turn.next()
-        record.steps.append(.init(verdict: first, learned: .upstream(.asWanted), began: now.now))
-        turn.learn(.upstream(.asWanted))
+        record.steps.append(.init(verdict: first, result: .upstream(.upToDate), began: now.now))
+        turn.record(.upstream(.upToDate))
         record.steps.append(.init(verdict: turn.next(), began: now.now))
         return record
     }
 
     static func log() throws -> FlightLog {
         var log = FlightLog()
-        _ = log.note(try turn("p0", at: 0), role: .replica)
-        _ = log.note(try turn("p2", at: 60), role: .replica)
+        _ = log.record(try turn("p0", at: 0), role: .replica)
+        _ = log.record(try turn("p2", at: 60), role: .replica)
         return log
     }
 
@@ -61,7 +61,7 @@ import Testing
     @Test func `what keeps the next failover from being one of seconds is told`() async throws {
         var cluster = threeMembers()
         cluster.sync = SyncState(leader: "p0", quorum: 1, standbys: ["p1", "p2"], version: KeyVersion(5))
-        for index in cluster.members.indices { cluster.members[index].sealing = SealingNotice() }
+        for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
         let all = cluster
         func told(_ change: @escaping (inout StatusSnapshot) -> Void) async throws -> JSON? {
             var found: JSON?
@@ -88,8 +88,8 @@ import Testing
         var log = try Self.log()
         let at = WallTime(secondsSince1970: 1_795_262_500)
         let job = Job.reinitialize(from: .leader("p2"))
-        log.note(FlightEntry(at: at, member: "p1", event: .ended(job, .failed("no room"), took: .seconds(1))))
-        log.note(FlightEntry(at: at, member: "p1", event: .ended(.promote, .succeeded, took: .seconds(1))))
+        log.record(FlightEntry(at: at, member: "p1", event: .ended(job, .failed("no room"), took: .seconds(1))))
+        log.record(FlightEntry(at: at, member: "p1", event: .ended(.promote, .succeeded, took: .seconds(1))))
         let noted = log
         try await withAPI(.replica()) { api in
             api.backend.change { $0.flight = noted }
@@ -118,7 +118,7 @@ import Testing
             candidates: [
                 .init("p0", .unreachable), .init("p1", .behind("p2", ByteCount(8))), .init("p2", nil),
             ])
-        _ = log.news(report)
+        _ = log.updateElection(report)
         let page = WhyPage(snapshot: .replica(), log: log, now: WallTime(secondsSince1970: 0))
         #expect(
             page.json["nobody_leads"]?["members"] == [

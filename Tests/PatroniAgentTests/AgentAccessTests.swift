@@ -21,8 +21,8 @@ import Testing
         tree.apply(patch: ["postgresql": .object(more)])
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": tree.text()])
         return Preflight(
-            configuration: try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here),
-            patience: .seconds(1))
+            configuration: try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current),
+            timeout: .seconds(1))
     }
 
     static let cases: [([String], AgentAccess.Verdict)] = [
@@ -56,7 +56,7 @@ import Testing
         let narrowed = "host all all 10.0.0.0/24 md5"
         let finding = try #require(await preflight([narrowed], isLocal: isLocal).connectionFinding(isRunning: false))
         let remedy = try #require(finding.remedy)
-        #expect(finding.verdict == .bad && remedy.contains("edit-config") != isLocal)
+        #expect(finding.verdict == .failure && remedy.contains("edit-config") != isLocal)
         let rule = String(remedy.split(separator: "\"")[1])
         #expect(try await preflight([rule, narrowed], isLocal: isLocal).connectionFinding(isRunning: false) == nil)
     }

@@ -19,7 +19,7 @@ struct AgentProbe: Sendable {
     var lease: LeaderLease { get async { await agent.withComponents { $1.state.lease.current } } }
     var settings: ClusterSettings { get async { await agent.withComponents { $1.state.config.settings } } }
     var serverStatus: ServerStatus { get async { await agent.withComponents { $1.state.postgres.status } } }
-    var job: JobUnderway? { get async { await agent.withComponents { $1.state.jobs.current } } }
+    var job: RunningJob? { get async { await agent.withComponents { $1.state.jobs.current } } }
     var uncollectedOutcome: JobOutcome? {
         get async { await agent.withComponents { $1.services.jobRunner.finished?.outcome } }
     }
@@ -33,12 +33,12 @@ struct AgentProbe: Sendable {
 
     func runCycle() async -> HACycle.Result { await agent.withComponents { await $1.cycle.haCycle.run(isolation: $0) } }
 
-    func perform(_ action: Action, because reason: Reason) async -> Learned {
+    func perform(_ action: Action, because reason: Reason) async -> StepResult {
         await agent.withComponents { await $1.cycle.actions.perform(action, because: reason, isolation: $0) }
     }
 
     @discardableResult
-    func start(_ job: Job) async -> PendingAnswer<JobOutcome>? {
+    func start(_ job: Job) async -> PendingValue<JobOutcome>? {
         await agent.withComponents { $1.operations.jobDispatcher.start(job, isolation: $0) }
     }
 

@@ -14,8 +14,8 @@ import Testing
     private final class Heard: Notifier {
         private let notices = Mutex<[Notice]>([])
         var events: [Notice.Event] { notices.withLock { $0.map(\.event) } }
-        func tell(_ notice: Notice) { notices.withLock { $0.append(notice) } }
-        func follow(_ settings: NotificationSettings) {}
+        func send(_ notice: Notice) { notices.withLock { $0.append(notice) } }
+        func apply(_ settings: NotificationSettings) {}
     }
 
     @Test func `writes that wait are told after a while, and when they work again`() async throws {

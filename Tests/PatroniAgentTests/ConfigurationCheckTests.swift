@@ -37,7 +37,7 @@ import Testing
                     "authentication": ["replication": ["username": "r"], "superuser": ["username": "s"]]
                 ])),
         ]
-        return await ConfigurationCheck(ignoresListenPorts: ignoresListenPorts).complaints(about: tree)
+        return await ConfigurationCheck(ignoresListenPorts: ignoresListenPorts).errors(in: tree)
     }
 
     @Test func `programs have to be there, data may be there`() async throws {

@@ -35,9 +35,9 @@ import Testing
             ],
             bootstrap: ["method": "restore", "restore": ["command": "/no/restore"], "post_init": "/no/init"],
             standby: ["host": "remote", "create_replica_methods": ["fetch"]])
-        #expect(found.allSatisfy { $0.verdict == .bad })
+        #expect(found.allSatisfy { $0.verdict == .failure })
         #expect(
-            found.map(\.saw) == [
+            found.map(\.detail) == [
                 #"postgresql.clone.command: "/no/clone" does not exist"#,
                 #"postgresql.fetch.command: "/no/fetch" does not exist"#,
                 #"postgresql.no_such_method.command: could not find "no_such_method" in PATH"#,
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func `a missing bootstrap command is only a warning in an existing cluster`() throws {
-        #expect(try findings(bootstrap: ["post_init": "/no/init"], isBootstrapped: true).map(\.verdict) == [.doubtful])
+        #expect(try findings(bootstrap: ["post_init": "/no/init"], isBootstrapped: true).map(\.verdict) == [.warning])
     }
 
     @Test(arguments: [
@@ -59,7 +59,7 @@ import Testing
     ])
     func `a shell command is checked only if it starts with a program`(text: String, isMissing: Bool) throws {
         let found = try findings(postgres: ["recovery_conf": ["restore_command": .string(text)]])
-        #expect(found.map(\.verdict).filter { $0 != .good } == (isMissing ? [.doubtful] : []))
+        #expect(found.map(\.verdict).filter { $0 != .ok } == (isMissing ? [.warning] : []))
     }
 
     @Test(arguments: [
@@ -74,6 +74,6 @@ import Testing
         defer { try? FileTree.remove(FilePath(directory)) }
         try AtomicFile.write(FilePath(directory + "/script"), text, mode: 0o755)
         let found = try findings(postgres: ["pre_promote": .string(directory + "/script")])
-        #expect(found.map(\.verdict) == [isUsable ? .good : .bad])
+        #expect(found.map(\.verdict) == [isUsable ? .ok : .failure])
     }
 }

@@ -22,7 +22,7 @@ import Testing
 
     @Test func `it is a configuration as soon as the gaps are filled`() throws {
         let text = draft()
-        #expect(text.contains(ConfigurationDraft.gap))
+        #expect(text.contains(ConfigurationDraft.placeholder))
         let filled = text.replacing("#FIXME", with: "x")
         _ = try AgentConfiguration(local: try tree(filled))
     }
@@ -54,10 +54,10 @@ import Testing
 
     @Test func `whoever validates it finds nothing but the store that isn't named yet`() async throws {
         var draft = ConfigurationDraft(
-            host: "db1", address: "10.0.0.1", programs: ServerPrograms.installedFolder() ?? "")
+            host: "db1", address: "10.0.0.1", programs: BinDirectoryLocator.installedDirectory() ?? "")
         draft.apply(["etcd3": ["url": "http://10.0.0.1:2379"]])
-        let check = ConfigurationCheck(ignoresListenPorts: true, patience: .milliseconds(1))
-        #expect(await check.complaints(about: try tree(draft.text)) == [])
+        let check = ConfigurationCheck(ignoresListenPorts: true, timeout: .milliseconds(1))
+        #expect(await check.errors(in: try tree(draft.text)) == [])
     }
 
     @Test func `sections stand in the order in which they are read`() throws {

@@ -113,14 +113,14 @@ import Testing
     {
         let rig = try await Rig()
         let beta = try await rig.member("beta")
-        let notice = FailsafeNotice(
+        let notice = FailsafeRequest(
             name: "alpha", connectionURL: "postgres://a:1/postgres", apiURL: "http://a:1/patroni")
         beta.store.line = .slow(.seconds(2))
-        async let request = beta.probe.perform(.acquireLeaderKey, because: .healthiest)
+        async let request = beta.probe.perform(.acquireLeaderLock, because: .healthiest)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
-        #expect(await beta.agent.handleFailsafe(notice) == .refused(.leadsItself))
-        guard case .leaderKey(_, .held, _) = await request else { throw RigFailure(text: "the key was free") }
-        #expect(await beta.agent.handleFailsafe(notice) == .refused(.leadsItself))
+        #expect(await beta.agent.handleFailsafe(notice) == .refused(.selfIsLeader))
+        guard case .leaderLock(_, .held, _) = await request else { throw RigFailure(text: "the key was free") }
+        #expect(await beta.agent.handleFailsafe(notice) == .refused(.selfIsLeader))
         beta.store.line = .healthy
         await beta.probe.releaseLock()
 
@@ -129,10 +129,10 @@ import Testing
         }
         #expect(time == .seconds(20))
         #expect(
-            await beta.probe.perform(.acquireLeaderKey, because: .healthiest)
-                == .leaderKey(.acquireLeaderKey, .lostTo("alpha"), .none))
+            await beta.probe.perform(.acquireLeaderLock, because: .healthiest)
+                == .leaderLock(.acquireLeaderLock, .lostTo("alpha"), .none))
         #expect(try await rig.leader == nil, "nothing was asked of the store")
-        let other = FailsafeNotice(name: "gamma", connectionURL: nil, apiURL: nil)
+        let other = FailsafeRequest(name: "gamma", connectionURL: nil, apiURL: nil)
         #expect(await beta.agent.handleFailsafe(other) == .refused(.otherLeader("alpha")))
         await beta.store.close()
     }

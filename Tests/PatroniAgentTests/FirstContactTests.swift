@@ -30,10 +30,10 @@ import Testing
         try result.get()
     }
 
-    private func waitForNote(_ rig: Rig, _ member: RigMember, _ isSo: @Sendable (LeaseNote) -> Bool) async throws {
-        let (name, host) = (member.server.name, RealHost())
+    private func waitForNote(_ rig: Rig, _ member: RigMember, _ isSo: @Sendable (PersistedLease) -> Bool) async throws {
+        let (name, host) = (member.server.name, SystemHost())
         try await rig.eventually("the lease is noted for the next agent") {
-            await host.keptLease(of: name, in: FilePath(rig.data(name))).map(isSo) ?? false
+            await host.loadLease(of: name, in: FilePath(rig.data(name))).map(isSo) ?? false
         }
     }
 
@@ -98,7 +98,7 @@ import Testing
         try await rig.running(beta) {
             try await rig.eventually("both are in the map, and the next agent would know it") {
                 _ = await alpha.probe.runCycle()
-                let circle = await RealHost().keptLease(of: "alpha", in: FilePath(rig.data("alpha")))?.circle
+                let circle = await SystemHost().loadLease(of: "alpha", in: FilePath(rig.data("alpha")))?.failsafePeers
                 return circle?.keys.sorted() == ["beta"]
             }
             alpha.store.line = .silent
@@ -120,13 +120,13 @@ import Testing
     }
 
     @Test func `the note is for this member and this run of the machine`() throws {
-        let note = LeaseNote(member: "a", until: Moment(nanoseconds: 5), circle: ["b": "http://b:8008/patroni"])
+        let note = PersistedLease(member: "a", until: Moment(nanoseconds: 5), failsafePeers: ["b": "http://b:8008/patroni"])
         let text = note.text(boot: "one")
-        #expect(LeaseNote(text, of: "a", boot: "one") == note)
-        #expect(LeaseNote(text, of: "b", boot: "one") == nil)
-        #expect(LeaseNote(text, of: "a", boot: "two") == nil)
-        #expect(LeaseNote("{", of: "a", boot: "one") == nil)
-        let alone = LeaseNote(member: "a", until: Moment(nanoseconds: 5), circle: nil)
-        #expect(LeaseNote(alone.text(boot: "one"), of: "a", boot: "one") == alone)
+        #expect(PersistedLease(text, of: "a", boot: "one") == note)
+        #expect(PersistedLease(text, of: "b", boot: "one") == nil)
+        #expect(PersistedLease(text, of: "a", boot: "two") == nil)
+        #expect(PersistedLease("{", of: "a", boot: "one") == nil)
+        let alone = PersistedLease(member: "a", until: Moment(nanoseconds: 5), failsafePeers: nil)
+        #expect(PersistedLease(alone.text(boot: "one"), of: "a", boot: "one") == alone)
     }
 }

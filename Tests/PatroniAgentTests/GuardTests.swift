@@ -19,13 +19,13 @@ final class HeardGuard: LeaseGuard {
 
     var limit: Moment? { last.withLock { $0 } }
     func allowWrites(until end: Moment?) { last.withLock { $0 = end } }
-    func newStrike() -> GuardStrike? { nil }
-    func leads(until end: Moment?) {}
-    func holdsWrites(from moment: Moment?) {}
+    func takeFencingEvent() -> FencingEvent? { nil }
+    func setWatchdogDeadline(_ end: Moment?) {}
+    func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
-    var defect: String? { nil }
+    var failureReason: String? { nil }
     var summary: String? { nil }
-    func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
+    func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 
 @Suite struct GuardTests {

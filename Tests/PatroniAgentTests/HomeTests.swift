@@ -13,10 +13,10 @@ import Testing
 @testable import PatroniLoop
 
 @Suite("Finding the cluster's home") struct HomeTests {
-    private static let elsewhere: OtherPlace = {
+    private static let elsewhere: AlternateLocation = {
         var cluster = Cluster()
         cluster.initialize = .inProgress
-        return OtherPlace(.withoutGroup, "the old place", .cluster(cluster))
+        return AlternateLocation(.withoutGroup, "the old place", .cluster(cluster))
     }()
 
     private final class Counter: Sendable {
@@ -33,11 +33,11 @@ import Testing
 
     /// `places`: what is found elsewhere, each time that it is asked for.
     private func seeker(
-        _ rig: Rig, _ store: any ConfigurationStore, _ places: [[OtherPlace]], asked: Counter
-    ) -> HomeSeekingStore {
+        _ rig: Rig, _ store: any DCSClient, _ places: [[AlternateLocation]], asked: Counter
+    ) -> ClusterPathGuard {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
-        return HomeSeekingStore(store, here: "the new place", me: "alpha", time: rig.time, logger: logger) {
+        return ClusterPathGuard(store, configuredLocation: "the new place", memberName: "alpha", time: rig.time, logger: logger) {
             let number = asked.next()
             return (.empty, places[min(number, places.count) - 1])
         }
@@ -47,11 +47,11 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         let asked = Counter()
-        let silence = OtherPlace(
-            .withoutGroup, "the old place", .silent(StoreFailure(.unreachable, "no answer")))
+        let silence = AlternateLocation(
+            .withoutGroup, "the old place", .unreachable(DCSError(.unreachable, "no answer")))
         let store = seeker(rig, alpha.store, [[Self.elsewhere], [silence], []], asked: asked)
         func answer() async -> String {
-            do throws(StoreFailure) {
+            do throws(DCSError) {
                 _ = try await store.readCluster(by: rig.time.now + .seconds(10))
                 return "a cluster"
             } catch { return error.explanation }

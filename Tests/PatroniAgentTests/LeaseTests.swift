@@ -22,7 +22,7 @@ import Testing
         // On a crowded machine the store itself may be too slow for the first request.
         try await rig.eventually("the key is alpha's") {
             let began = rig.time.now
-            _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+            _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
             guard let end = await until(alpha) else { return false }
             let sent = end - .seconds(20)
             #expect(sent >= began && sent <= rig.time.now - .seconds(3))
@@ -34,10 +34,10 @@ import Testing
     @Test func `a lost answer neither prolongs nor ends it`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
         let first = await until(alpha)
         alpha.store.line = .losesLeaderAnswers
-        guard case .leaderKey(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderKey, because: .leading)
+        guard case .leaderLock(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderLock, because: .leading)
         else { throw RigFailure(text: "the answer was not lost") }
         #expect(await until(alpha) == first)
         #expect(lease.isValid(at: rig.time.now))
@@ -48,10 +48,10 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.probe.configure(["ttl": 300])
-        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
         await alpha.probe.configure(["ttl": 20])
         alpha.store.line = .losesLeaderAnswers
-        _ = await alpha.probe.perform(.renewLeaderKey, because: .leading)
+        _ = await alpha.probe.perform(.renewLeaderLock, because: .leading)
         let end = try #require(await until(alpha))
         #expect(end <= rig.time.now + .seconds(20))
         await alpha.store.close()
@@ -60,13 +60,13 @@ import Testing
     @Test func `a renewal that is under way can't bring back a key that is given away`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
         alpha.store.line = .slow(.seconds(2))
-        async let renewal = alpha.probe.perform(.renewLeaderKey, because: .leading)
+        async let renewal = alpha.probe.perform(.renewLeaderLock, because: .leading)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
         alpha.store.line = .healthy
         #expect(await alpha.probe.releaseLock().isWritten)
-        #expect(await renewal == .leaderKey(.renewLeaderKey, .lostTo(nil), .none))
+        #expect(await renewal == .leaderLock(.renewLeaderLock, .lostTo(nil), .none))
         #expect(await alpha.probe.lease.claim == .none)
         #expect(try await rig.leader == nil)
         #expect(alpha.status.current.leaderUntil == nil)
@@ -83,7 +83,7 @@ import Testing
             await Task { await time.sleep(until: end) }.value
             return "no"
         }
-        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
         await alpha.probe.start(.promote)
         await alpha.probe.cancelJob()
         await time.sleep(until: end + .seconds(2))

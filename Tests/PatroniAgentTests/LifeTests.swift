@@ -195,7 +195,7 @@ import Testing
         #expect(try await rig.leader == nil)
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")
-        #expect(await alpha.agent.restart(RestartRequest()) == .notDone(RequestQueue.closedMessage))
+        #expect(await alpha.agent.restart(RestartRequest()) == .notRestarted(RequestQueue.closedMessage))
         #expect(await alpha.agent.reinitialize(force: true, fromLeader: false)?.message == RequestQueue.closedMessage)
     }
 
@@ -249,7 +249,7 @@ import Testing
             #expect(await alpha.server.did.prefix(2) == ["stop fast", "start"])
             #expect(
                 await alpha.agent.restart(RestartRequest(role: .replica))
-                    == .notDone("restart conditions are not satisfied"))
+                    == .notRestarted("restart conditions are not satisfied"))
             #expect(
                 await alpha.agent.reinitialize(force: false, fromLeader: false)
                     == ReinitRefusal("I am the leader, can not reinitialize"))

@@ -10,7 +10,7 @@ extension ModelServer {
     func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
     func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
-    func rewind(from remote: RemoteSource) async -> RewindOutcome { .notNow("there is no remote cluster") }
+    func rewind(from remote: RemoteSource) async -> RewindOutcome { .postponed("there is no remote cluster") }
     func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func hasRunningProcesses() async -> Bool { false }
@@ -32,18 +32,18 @@ extension ModelServer {
 
     private static let upgradeFailure = JobFailure("this server cannot be upgraded")
 
-    func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
+    func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
         UpgradeReport([UpgradeFinding(.obstacle, Self.upgradeFailure.explanation)])
     }
     func prepareUpgrade(
-        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) { throw Self.upgradeFailure }
     func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult { throw Self.upgradeFailure }
     func activateUpgradedCluster() async throws(JobFailure) {}
     func rollBackUpgrade() async throws(JobFailure) {}
     func recoverInterruptedUpgrade() async {}
     func analyze(by deadline: Moment) async throws(JobFailure) {}
-    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
+    func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion

@@ -130,11 +130,11 @@ actor ModelServer: AllServerCapabilities {
     }
 
     /// Nil when it has no positions to show.
-    var answer: PeerAnswer? {
+    var answer: PeerResponse? {
         get async {
             await receive()
             if kind == .stopped || control == .shutDown { return nil }
-            return PeerAnswer(
+            return PeerResponse(
                 isInRecovery: kind == .standby, position: LSN(position),
                 timeline: Timeline(timeline))
         }
@@ -162,15 +162,15 @@ actor ModelServer: AllServerCapabilities {
 
     // MARK: looking
 
-    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         while troubles.looksHang { await time.sleep(until: time.now + .milliseconds(50)) }
         await receive()
         guard let control, let identifier = Self.identifier else {
-            return ServerLook(directory: .empty, status: .stopped)
+            return ServerObservation(directory: .empty, status: .stopped)
         }
         let data = ControlData(
             systemIdentifier: identifier, state: control, timeline: Timeline(checkpointed), checkpoint: LSN(position))
-        return ServerLook(directory: .holds(data), status: await status)
+        return ServerObservation(directory: .initialized(data), status: await status)
     }
 
     private var status: ServerStatus {
@@ -194,7 +194,7 @@ actor ModelServer: AllServerCapabilities {
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let asked = time.now
-        return ServerReading(status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, asked: asked)
+        return ServerReading(status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, requestedAt: asked)
     }
 
     // MARK: long tasks
@@ -225,7 +225,7 @@ actor ModelServer: AllServerCapabilities {
         }
         if troubles.startFails { throw JobFailure("it does not start") }
         let isPrimary = if case .primary = start { true } else { false }
-        if let refusal = Permission.current.refusal(at: time.now, asPrimary: isPrimary) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.refusal(at: time.now, asPrimary: isPrimary) { throw JobFailure(refusal) }
         switch start {
         case .primary: become(.primary)
         case .standby(let upstream):
@@ -237,7 +237,7 @@ actor ModelServer: AllServerCapabilities {
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         guard kind != .stopped else { return }
-        if let refusal = Permission.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
         did.append("stop \(mode.rawValue)")
         if mode == .fast { try await stopFast(by: deadline) }
         if kind != .stopped, control != .shutDown { control = kind == .primary ? .inProduction : .shutDownInRecovery }
@@ -278,7 +278,7 @@ actor ModelServer: AllServerCapabilities {
         _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard kind == .standby else { throw JobFailure("not running") }
-        if let refusal = Permission.current.refusal(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.refusal(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
         did.append("promote")
         await onSignalled()
         if troubles.promotionHangs { throw JobFailure("PostgreSQL was not promoted in time, and goes on") }
@@ -293,8 +293,8 @@ actor ModelServer: AllServerCapabilities {
     }
     func rewind(from leader: Member) async -> RewindOutcome { .rewound }
     func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
-        if case .remote = upstream { return followsRemote ? .asWanted : .needsReload }
-        return upstream.member?.name == self.upstream && !followsRemote ? .asWanted : .needsReload
+        if case .remote = upstream { return followsRemote ? .upToDate : .needsReload }
+        return upstream.member?.name == self.upstream && !followsRemote ? .upToDate : .needsReload
     }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
         self.upstream = upstream.member?.name
@@ -312,62 +312,62 @@ actor ModelServer: AllServerCapabilities {
         control == .shutDown ? checkpoint : nil
     }
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
-    func reconcileSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
+    func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {}
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
-    func probeWrite(_ trial: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+    func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil
     }
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async { synchronousNames = names }
 }
 
 /// Asks the model servers, as the REST API would.
-struct ModelPeers: Peers {
+struct ModelPeers: PeerClient {
     let world: World
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] {
         var found: [PeerStatus] = []
         for member in members {
             let answer = world.agent(member.name) == nil ? nil : await world[member.name]?.answer
-            found.append(PeerStatus(name: member.name, answer: answer))
+            found.append(PeerStatus(name: member.name, response: answer))
         }
         return found
     }
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { world[member.name] != nil }
-    func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
+    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
         var found: [MemberName] = []
         for member in members where await world.agent(member.name)?.responsiveLeader == leader {
             found.append(member.name)
         }
         return found
     }
-    func heartbeat(
+    func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatAnswer? {
+    ) async -> HeartbeatResponse? {
         await world.agent(member.name)?.handleHeartbeat(from: leader, version: version)
     }
-    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
-    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
+    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
         // The promotion does not wait for its notice.
         let kind = notice.kind == .beforePromote ? nil : await world[notice.leader]?.kind
         let state = kind == .primary ? ", a primary" : ""
         world.hear("\(notice.kind.rawValue) \(notice.leader)\(state)")
         return true
     }
-    func failsafe(
-        _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
+    func requestFailsafeConsent(
+        _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
         var replies: [FailsafeReply] = []
         for name in circle.keys.sorted() {
-            var answer = FailsafeReply.Answer.silent("no connection")
+            var answer = FailsafeReply.Response.unreachable("no connection")
             if let agent = world.agent(name) {
                 switch await agent.handleFailsafe(notice) {
                 case .accepted(let position, for: let time): answer = .accepted(position, for: time)
                 case .refused(let refusal): answer = .refused(refusal.text)
                 }
             }
-            replies.append(FailsafeReply(name: name, answer: answer))
+            replies.append(FailsafeReply(name: name, response: answer))
         }
         return replies
     }
@@ -380,11 +380,11 @@ final class HeardCallbacks: RoleCallbacks {
     private func hear(_ action: String, _ role: MemberRole) {
         calls.withLock { $0.append("\(action) \(role.callbackName)") }
     }
-    func started(as role: MemberRole) async { hear("on_start", role) }
-    func stopped(as role: MemberRole) async { hear("on_stop", role) }
-    func restarted(as role: MemberRole) async { hear("on_restart", role) }
-    func reloaded(as role: MemberRole) async { hear("on_reload", role) }
-    func roleChanged(to role: MemberRole) async { hear("on_role_change", role) }
+    func didStart(as role: MemberRole) async { hear("on_start", role) }
+    func didStop(as role: MemberRole) async { hear("on_stop", role) }
+    func didRestart(as role: MemberRole) async { hear("on_restart", role) }
+    func didReload(as role: MemberRole) async { hear("on_reload", role) }
+    func didChangeRole(to role: MemberRole) async { hear("on_role_change", role) }
     func drain() async {}
 
     private let script = Mutex<(@Sendable () async -> String?)?>(nil)

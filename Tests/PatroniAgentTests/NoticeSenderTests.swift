@@ -22,7 +22,7 @@ private final class Webhook: RequestHandler {
     init(refusals: Int) { state = Mutex((refusals, [])) }
 
     var bodies: [String] { state.withLock { $0.bodies } }
-    func answer(_ request: ServerRequest) -> ServerResponse? { nil }
+    func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
 
     func respond(_ request: ServerRequest) async -> ServerResponse {
         state.withLock { state in
@@ -40,7 +40,7 @@ private final class Webhook: RequestHandler {
     private let notice = Notice(.leaderChanged, "beta", "beta leads after alpha")
 
     private func sender(_ settings: NotificationSettings) -> NoticeSender {
-        NoticeSender(settings, scope: "batman", me: "beta", logger: Logger(label: "test"))
+        NoticeSender(settings, scope: "batman", memberName: "beta", logger: Logger(label: "test"))
     }
 
     @Test func `a webhook that is busy is asked again, and gets everything once and in order`() async throws {
@@ -48,8 +48,8 @@ private final class Webhook: RequestHandler {
         let server = HTTPServer(handler: webhook, log: Logger(label: "test"))
         try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0)))
         let sender = sender(NotificationSettings(url: "http://127.0.0.1:\(await server.port ?? 0)/secret"))
-        sender.tell(notice)
-        sender.tell(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
+        sender.send(notice)
+        sender.send(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
         let events = webhook.bodies.map { (try? JSON.parse($0))?["event"]?.string }
         #expect(events == ["leader_changed", "redundancy_lost"])
@@ -61,7 +61,7 @@ private final class Webhook: RequestHandler {
         let file = "/tmp/patroni-notice-\(SystemTime().now.nanoseconds)"
         defer { unlink(file) }
         let sender = sender(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$@\" > \(file)' told"))
-        sender.tell(notice)
+        sender.send(notice)
         await sender.drain()
         #expect(try FileReading.text(FilePath(file)) == "leader_changed,beta,batman,beta leads after alpha,")
     }
@@ -70,9 +70,9 @@ private final class Webhook: RequestHandler {
         let file = "/tmp/patroni-unsent-notice-\(SystemTime().now.nanoseconds)"
         defer { unlink(file) }
         let sender = sender(NotificationSettings())
-        sender.tell(notice)
-        sender.follow(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$1\" >> \(file)' told"))
-        sender.tell(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
+        sender.send(notice)
+        sender.apply(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$1\" >> \(file)' told"))
+        sender.send(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
         #expect(try FileReading.text(FilePath(file)) == "redundancy_lost,")
     }

@@ -33,7 +33,7 @@ struct OwnPostgres {
         if geteuid() == 0 {
             programs.prefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
         }
-        let port = try #require(Machine.freePort())
+        let port = try #require(SystemInfo.freePort())
         let text = """
             {"scope": "contract", "name": "alpha", "embedded": {"path": "\(directory)/store.db"},
              "restapi": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1"},
@@ -45,8 +45,8 @@ struct OwnPostgres {
                                                "replication": {"username": "postgres"}}}}
             """
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
-        let keeper = try ConfigurationKeeper(
-            loader: loader, loaded: try loader.load(), at: ProcessPlace(home: "/tmp", workingDirectory: "/tmp"))
+        let keeper = try LayeredConfiguration(
+            loader: loader, loaded: try loader.load(), at: PathContext(home: "/tmp", workingDirectory: "/tmp"))
         var logger = Logger(label: "contract")
         logger.logLevel = .critical
         if !isEmpty {

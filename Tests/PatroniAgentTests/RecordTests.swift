@@ -17,7 +17,7 @@ import Testing
 final class HeardRecord: FlightRecording {
     let entries = Mutex<[FlightEntry]>([])
     func write(_ entry: FlightEntry) { entries.withLock { $0.append(entry) } }
-    func earlier() async -> [FlightEntry] { [] }
+    func earlierEntries() async -> [FlightEntry] { [] }
     var all: [FlightEntry] { entries.withLock { $0 } }
     var file: [UInt8] { Array(all.map { ((try? $0.line()) ?? "") + "\n" }.joined().utf8) }
 }
@@ -42,12 +42,12 @@ final class HeardRecord: FlightRecording {
         }
         for record in [first, second] {
             let replay = Replay(record.file)
-            #expect(replay.status == 0, "\(replay.verdict)")
-            #expect(replay.turns > 3)
+            #expect(replay.exitStatus == 0, "\(replay.verdict)")
+            #expect(replay.cycles > 3)
         }
         #expect(first.all.first?.event == .started(version: PatroniVersion.text))
         let log = await beta.agent.flightLog
-        let takeover = log.stories.last { $0.isTakeover }
+        let takeover = log.transitions.last { $0.isTakeover }
         let story = try #require(takeover)
         #expect(story.title == "beta became the leader after alpha")
         let text = story.text(zone: { _ in 0 })
@@ -56,7 +56,7 @@ final class HeardRecord: FlightRecording {
         ] {
             #expect(text.contains(part), "\(part) is missing in:\n\(text)")
         }
-        let change = await alpha.agent.flightLog.stories.last { $0.isLeaderChange }
+        let change = await alpha.agent.flightLog.transitions.last { $0.isLeaderChange }
         let former = try #require(change)
         #expect(former.title == "alpha led before and follows beta now")
         #expect(former.lines.contains { $0.text == "gave the leader key away" })
@@ -80,12 +80,12 @@ final class HeardRecord: FlightRecording {
             alpha.store.line = .silent
             try await rig.eventually("beta explains itself", within: .seconds(60)) {
                 let report = await beta.agent.flightLog.currentElection
-                return report?["beta"] == .paused && report?["alpha"] == .primaryWithoutKey
+                return report?["beta"] == .paused && report?["alpha"] == .primaryWithoutLock
             }
             await rig.time.sleep(until: rig.time.now + .seconds(10))
         }
         let told = record.all.compactMap { entry -> ElectionReport? in
-            if case .nobodyLeads(let report) = entry.event { report } else { nil }
+            if case .noLeader(let report) = entry.event { report } else { nil }
         }
         #expect((1...2).contains(told.count), "\(told)")
     }
@@ -97,47 +97,47 @@ final class HeardRecord: FlightRecording {
     init() throws {
         let now = Observation(
             now: Moment(nanoseconds: 0), wallTime: WallTime(secondsSince1970: 1_795_262_400), me: "beta",
-            store: .silent(StoreFailure(.unreachable, "no answer")), directory: .empty, server: .stopped)
-        var turn = Turn(now, Memory())
-        let record = TurnRecord(
-            observation: now, memory: Memory(), steps: [.init(verdict: turn.next(), began: now.now)])
-        line = try FlightEntry(at: now.wallTime, member: "beta", event: .turn(record)).line()
+            dcs: .unreachable(DCSError(.unreachable, "no answer")), directory: .empty, server: .stopped)
+        var turn = Cycle(now, RuleMemory())
+        let record = CycleRecord(
+            observation: now, memory: RuleMemory(), steps: [.init(verdict: turn.next(), began: now.now)])
+        line = try FlightEntry(at: now.wallTime, member: "beta", event: .cycle(record)).line()
     }
 
     private func replay(_ text: String) -> Replay { Replay(Array(text.utf8)) }
 
     @Test func `a good record`() {
         let found = replay(line + "\n" + line + "\n")
-        #expect(found.status == 0)
-        #expect(found.turns == 2)
+        #expect(found.exitStatus == 0)
+        #expect(found.cycles == 2)
         #expect(found.verdict == "2 turns, 2 decisions: this version decides the same\n")
     }
 
     @Test func `a torn last line is no damage`() {
         let found = replay(line + "\n" + line.dropLast(9))
-        #expect(found.status == 0)
-        #expect(found.isTorn)
+        #expect(found.exitStatus == 0)
+        #expect(found.isTruncated)
     }
 
     @Test func `damage is told with its line, the rest is replayed`() {
         let found = replay(line + "\n" + line.replacing("beta", with: "betb") + "\n" + line + "\n")
-        #expect(found.status == 2)
-        #expect(found.turns == 2)
+        #expect(found.exitStatus == 2)
+        #expect(found.cycles == 2)
         #expect(found.verdict.hasPrefix("line 2: its checksum is wrong"))
     }
 
     @Test(arguments: ["", "no record", "{}\n", "\u{0}\u{FFFD}\n\n"])
     func `what is no record at all can't be read`(_ text: String) {
-        #expect(replay(text).status == 2)
+        #expect(replay(text).exitStatus == 2)
     }
 
     @Test func `another decision is told with both rules`() throws {
-        var turn = try #require(try FlightEntry(line: line).turn)
+        var turn = try #require(try FlightEntry(line: line).cycle)
         turn.memory.role = .primary
         turn.observation.server = .unresponsive("gone")
-        let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .turn(turn)).line()
+        let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).line()
         let found = replay(line + "\n" + other + "\n")
-        #expect(found.status == 1)
+        #expect(found.exitStatus == 1)
         #expect(found.verdict.contains("line 2: step 1 was decided by store-silent/wait"))
         #expect(found.verdict.contains("and would be by store-silent/lease-ends (began: demoting self) now"))
         #expect(found.json["same"] == false)
@@ -145,7 +145,7 @@ final class HeardRecord: FlightRecording {
 
     @Test func `the story is told line by line`() {
         var told = ""
-        replay(line + "\n").tell(quiet: false, zone: { _ in 0 }) { told += $0 }
+        replay(line + "\n").render(quiet: false, zone: { _ in 0 }) { told += $0 }
         #expect(told.contains("line 1, 2026-11-21, beta\n  12:00:00.000  the store gives no answer: no answer\n"))
         #expect(told.contains("rule store-silent/wait: Without the store a standby stays what it is."))
     }

@@ -47,8 +47,8 @@ import Testing
         await use(["host replication all 127.0.0.1/32 trust"], lab)
         let locked = await eventually(lab.database) { $0.refusal != nil }
         #expect(locked.isPrimary)
-        #expect(locked.refusal?.cause == .access)
-        #expect(locked.refusal?.words.contains("no pg_hba.conf entry") == true)
+        #expect(locked.refusal?.cause == .hostBasedAuthentication)
+        #expect(locked.refusal?.message.contains("no pg_hba.conf entry") == true)
         #expect(locked.running?.timeline == before.running?.timeline)
         let position = try #require(before.running?.position)
         #expect(try #require(locked.running).position >= position)
@@ -86,9 +86,9 @@ import Testing
         func cause(_ failure: SQLError.ConnectFailure, _ text: String = "") -> LoginRefusal.Cause? {
             LoginRefusal(.cannotConnect(failure, message: text))?.cause
         }
-        #expect(cause(.authentication, "no pg_hba.conf entry for host") == .access)
-        #expect(cause(.authentication, "password authentication failed") == .login)
-        #expect(cause(.tooManyConnections) == .connections)
+        #expect(cause(.authentication, "no pg_hba.conf entry for host") == .hostBasedAuthentication)
+        #expect(cause(.authentication, "password authentication failed") == .credentials)
+        #expect(cause(.tooManyConnections) == .connectionLimit)
         #expect(cause(.denied(sqlState: "3D000")) == .other)
         #expect(cause(.denied(sqlState: "58030")) == nil, "its disk is broken")
         #expect(cause(.timedOut) == nil)

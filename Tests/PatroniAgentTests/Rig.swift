@@ -30,13 +30,13 @@ struct RigMember: Sendable {
 /// The ports and the configuration of a member.
 struct RigNode: Sendable {
     let ports: AgentPorts
-    let configuration: ConfigurationKeeper
+    let configuration: LayeredConfiguration
     let server: ModelServer
     let store: UnreliableStore
     let callbacks: HeardCallbacks
 
     /// Creates the member's components without an agent. They run on the caller's actor.
-    func components(leaseGuard: any LeaseGuard = Unguarded(), peers: (any Peers)? = nil) -> LoopComponents {
+    func components(leaseGuard: any LeaseGuard = NoLeaseGuard(), peers: (any PeerClient)? = nil) -> LoopComponents {
         var ports = ports
         ports.peers = peers ?? ports.peers
         ports.leaseGuard = leaseGuard
@@ -48,15 +48,15 @@ final class Rig: Sendable {
     let world = World()
     let time = FastTime()
     private let directory: String
-    private let viewer: any ConfigurationStore
+    private let viewer: any DCSClient
 
     init() async throws {
         guard let made = mkdtemp(strdup("/tmp/agent-XXXXXX")) else { throw RigFailure(text: "no directory") }
         directory = String(cString: made)
         free(made)
         let loaded = try Self.loader("viewer", directory).load()
-        let keeper = try ConfigurationKeeper(loader: Self.loader("viewer", directory), loaded: loaded, at: .here)
-        viewer = try StoreFactory.make(
+        let keeper = try LayeredConfiguration(loader: Self.loader("viewer", directory), loaded: loaded, at: .current)
+        viewer = try DCSFactory.make(
             configuration: keeper.local, isControl: true, time: time, logger: Self.logger)
     }
 
@@ -94,7 +94,7 @@ final class Rig: Sendable {
     /// `dcs`: more of the cluster's first settings, with a comma before them; `bootstrap`: more of how it begins.
     func member(
         _ name: MemberName, dcs: String = "", bootstrap: String = "", recorder: any FlightRecording = NoFlightRecord(),
-        leaseGuard: any LeaseGuard = Unguarded(), citus: CitusPart? = nil, notifier: (any Notifier)? = nil
+        leaseGuard: any LeaseGuard = NoLeaseGuard(), citus: CitusDependencies? = nil, notifier: (any Notifier)? = nil
     ) async throws -> RigMember {
         let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil)
         var ports = node.ports
@@ -114,21 +114,21 @@ final class Rig: Sendable {
     {
         let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifies)
         mkdir(data(name), 0o700)
-        let keeper = try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here)
+        let keeper = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         let server = ModelServer(name, world)
         let store = UnreliableStore(
-            try StoreFactory.make(configuration: keeper.local, isControl: false, time: time, logger: Self.logger),
+            try DCSFactory.make(configuration: keeper.local, isControl: false, time: time, logger: Self.logger),
             beside: server)
         let settings = keeper.cluster
-        await store.use(
-            StoreTimings(ttl: settings.ttl, loopWait: settings.loopWait, retryTimeout: settings.retryTimeout))
+        await store.apply(
+            DCSTimings(ttl: settings.ttl, loopWait: settings.loopWait, retryTimeout: settings.retryTimeout))
         let callbacks = HeardCallbacks()
         let status = StatusHolder(
-            StatusSnapshot(name: name, scope: "model", version: "0", serverSeen: time.now, nextTurn: time.now))
+            StatusSnapshot(name: name, scope: "model", version: "0", serverSeen: time.now, nextCycle: time.now))
         let ports = AgentPorts(
             time: time, dcs: store, server: ManagedServer(server), peers: ModelPeers(world: world),
             callbacks: callbacks,
-            logger: Self.logger, status: status, host: RealHost())
+            logger: Self.logger, status: status, host: SystemHost())
         return RigNode(ports: ports, configuration: keeper, server: server, store: store, callbacks: callbacks)
     }
 

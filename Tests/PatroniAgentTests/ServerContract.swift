@@ -51,7 +51,7 @@ struct ServerContract: Sendable {
         let seen = await attempt(name) { server throws(JobFailure) in
             try await server.postmaster.promote(TimelineClaim(own: Timeline(1), in: nil), by: time.now + .seconds(600))
             {
-                Permission.current.callOff()
+                JobToken.current.cancel()
             }
         }
         let isTrue = ["\(name): yes, primary", "\(name): no, stopped"].contains(seen)
@@ -79,18 +79,18 @@ struct ServerContract: Sendable {
     private func attempt(
         _ name: String, until end: Moment? = nil, after delay: Duration? = nil, _ deed: @escaping Deed
     ) async -> String {
-        let permission = Permission()
+        let permission = JobToken()
         permission.limitPrimary(until: end ?? time.now + .seconds(36_000))
-        if delay == .zero { permission.callOff() }
+        if delay == .zero { permission.cancel() }
         let job = Task { [server] in
-            await Permission.$current.withValue(permission) { () -> Bool in
+            await JobToken.$current.withValue(permission) { () -> Bool in
                 do throws(JobFailure) { try await deed(server) } catch { return false }
                 return true
             }
         }
         if let delay {
             await time.sleep(until: time.now + delay)
-            permission.callOff()
+            permission.cancel()
             job.cancel()
         }
         let isDone = await job.value

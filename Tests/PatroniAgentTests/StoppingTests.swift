@@ -33,14 +33,14 @@ import Testing
             // As at the end of an agent that is promoting: the key is still ours.
             try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(600))
             let standby = try #require(await lab.database.base.tracker.postmaster)
-            let permission = Permission()
+            let permission = JobToken()
             permission.limitPrimary(until: soon)
             let promotion = Task { [soon] in
-                await Permission.$current.withValue(permission) {
+                await JobToken.$current.withValue(permission) {
                     _ = try? await lab.database.server.postmaster.promote(
                         TimelineClaim(own: Timeline(1), in: nil), by: soon
                     ) {
-                        permission.callOff()
+                        permission.cancel()
                         withUnsafeCurrentTask { $0?.cancel() }
                     }
                 }

@@ -13,7 +13,7 @@ import Testing
         let old = try #require(try await rig.cluster().configuration).values
         var new = old
         new["ttl"] = 40
-        let change = UnconfirmedChange(from: old, to: new, until: rig.time.wallTime + .seconds(3600))
+        let change = UnconfirmedChange(from: old, to: new, deadline: rig.time.wallTime + .seconds(3600))
         try await rig.configure(change.added(to: new))
     }
 

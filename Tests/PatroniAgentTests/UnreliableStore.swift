@@ -18,15 +18,15 @@ enum Line: Sendable {
     case isOvertaken(TimelineHistory)
 }
 
-final class UnreliableStore: ConfigurationStore {
-    private let store: any ConfigurationStore
+final class UnreliableStore: DCSClient {
+    private let store: any DCSClient
     private let time = FastTime()
     private let state = Mutex(Line.healthy)
     private let server: ModelServer
     private let released = Mutex<[ModelServer.Kind]>([])
 
     /// `server`: that of the agent which asks this store.
-    init(_ store: any ConfigurationStore, beside server: ModelServer) {
+    init(_ store: any DCSClient, beside server: ModelServer) {
         self.store = store
         self.server = server
     }
@@ -39,7 +39,7 @@ final class UnreliableStore: ConfigurationStore {
         set { state.withLock { $0 = newValue } }
     }
 
-    private let noAnswer = StoreFailure(.unreachable, "no answer")
+    private let noAnswer = DCSError(.unreachable, "no answer")
 
     private func through<Value: Sendable>(
         _ deadline: Moment, lost: Value, isLeader: Bool = false, _ work: () async -> Value
@@ -72,22 +72,22 @@ final class UnreliableStore: ConfigurationStore {
     }
 
     var kind: String { store.kind }
-    var abilities: StoreAbilities { store.abilities }
-    var changes: AsyncStream<StoreChange> { store.changes }
+    var capabilities: DCSCapabilities { store.capabilities }
+    var changes: AsyncStream<DCSChange> { store.changes }
 
-    func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
-        let result = await through(deadline, lost: Result<Cluster, StoreFailure>.failure(noAnswer)) {
-            do throws(StoreFailure) { return .success(try await store.readCluster(by: deadline)) } catch {
+    func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        let result = await through(deadline, lost: Result<Cluster, DCSError>.failure(noAnswer)) {
+            do throws(DCSError) { return .success(try await store.readCluster(by: deadline)) } catch {
                 return .failure(error)
             }
         }
         return try result.get()
     }
-    func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster { try await readCluster(by: deadline) }
-    func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
+    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster { try await readCluster(by: deadline) }
+    func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) { await store.acquireLeader(by: deadline) }
     }
-    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer {
+    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) {
             await store.renewLeader(reporting: status, by: deadline)
         }
@@ -97,16 +97,16 @@ final class UnreliableStore: ConfigurationStore {
         released.withLock { $0.append(kind) }
         return await write(deadline) { await store.releaseLeader(position: position, by: deadline) }
     }
-    func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderKeyAnswer {
+    func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) {
             await store.takeOver(sync, ifVersion: ifVersion, by: deadline)
         }
     }
-    func succeed(
-        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    func takeOver(
+        from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) {
-            await store.succeed(leader, writing: successors, ifVersion: ifVersion, by: deadline)
+            await store.takeOver(from: leader, writing: successors, ifVersion: ifVersion, by: deadline)
         }
     }
     func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
@@ -128,7 +128,7 @@ final class UnreliableStore: ConfigurationStore {
         await write(deadline) { await store.writeHistory(history, over: last, by: deadline) }
     }
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(kind) keeps no plans of upgrades"))
     }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await write(deadline) { await store.writeFailsafe(members, by: deadline) }
@@ -155,6 +155,6 @@ final class UnreliableStore: ConfigurationStore {
         await write(deadline) { await store.cancelInitialize(by: deadline) }
     }
     func deleteCluster(by deadline: Moment) async -> WriteOutcome { await store.deleteCluster(by: deadline) }
-    func use(_ timings: StoreTimings) async { await store.use(timings) }
+    func apply(_ timings: DCSTimings) async { await store.apply(timings) }
     func close() async { await store.close() }
 }

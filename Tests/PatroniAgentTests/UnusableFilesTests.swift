@@ -29,7 +29,7 @@ import Testing
         }
 
         /// `postgres`, `api`: more of these sections, with a comma before them.
-        func configuration(postgres: String = "", api: String = "") throws -> ConfigurationKeeper {
+        func configuration(postgres: String = "", api: String = "") throws -> LayeredConfiguration {
             let text = """
                 {"scope": "s", "name": "m", "embedded": {"path": "\(path)/store.db"}, "bootstrap": {"dcs": {"ttl": 30}},
                  "restapi": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1"\(api)},
@@ -38,12 +38,12 @@ import Testing
                                                    "replication": {"username": "replicator"}}\(postgres)}}
                 """
             let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
-            return try ConfigurationKeeper(
-                loader: loader, loaded: loader.load(), at: ProcessPlace(home: "/tmp", workingDirectory: "/tmp"))
+            return try LayeredConfiguration(
+                loader: loader, loaded: loader.load(), at: PathContext(home: "/tmp", workingDirectory: "/tmp"))
         }
 
         func preflight(postgres: String = "", api: String = "") throws -> Preflight {
-            Preflight(configuration: try configuration(postgres: postgres, api: api), patience: .seconds(1))
+            Preflight(configuration: try configuration(postgres: postgres, api: api), timeout: .seconds(1))
         }
     }
 
@@ -54,8 +54,8 @@ import Testing
         // As long as a real one, of PostgreSQL 13 to 16, and full of nothing.
         try place.run("truncate -s 8192 data/global/pg_control")
         let found = try #require(try await place.preflight().controlDataFinding())
-        #expect(found.verdict == .bad)
-        #expect(found.saw.contains("data/global/pg_control"), "\(found)")
+        #expect(found.verdict == .failure)
+        #expect(found.detail.contains("data/global/pg_control"), "\(found)")
         #expect(found.remedy?.contains("patronictl reinit s m") == true)
     }
 
@@ -64,7 +64,7 @@ import Testing
         let place = try Place()
         try place.run("mkdir -p data/global && touch data/global/pg_control && chmod 0 data/global/pg_control")
         let found = try #require(try await place.preflight().controlDataFinding())
-        #expect(found.verdict == .bad)
+        #expect(found.verdict == .failure)
         #expect(found.remedy?.contains("0600") == true, "\(found)")
     }
 
@@ -75,9 +75,9 @@ import Testing
             try place.preflight(postgres: ", \"config_dir\": \"\(folder)\"").configurationDirectoryFinding
         }
         try place.run("touch file")
-        #expect(try found("\(place.path)/file/conf")?.saw == "\(place.path)/file/conf is not there")
-        #expect(try found("\(place.path)/file/conf")?.verdict == .bad)
-        #expect(try found("\(place.path)/conf")?.verdict == .good)
+        #expect(try found("\(place.path)/file/conf")?.detail == "\(place.path)/file/conf is not there")
+        #expect(try found("\(place.path)/file/conf")?.verdict == .failure)
+        #expect(try found("\(place.path)/conf")?.verdict == .ok)
     }
 
     @Test func `an expired certificate is in the way, one that ends soon is a warning`() throws {
@@ -94,9 +94,9 @@ import Testing
         }
         #expect(try findings(days: 100) == [])
         let expired = try findings(days: -1)
-        #expect(expired.map(\.verdict) == [.bad])
+        #expect(expired.map(\.verdict) == [.failure])
         #expect(
-            expired.first?.saw.hasPrefix("restapi.certfile: the certificate in \(place.path)/m.crt expired on 20")
+            expired.first?.detail.hasPrefix("restapi.certfile: the certificate in \(place.path)/m.crt expired on 20")
                 == true)
     }
 

@@ -37,14 +37,14 @@ private struct Leashed: LeaseGuard {
     let settings: WatchdogSettings?
 
     var obstacle: String? { get async { await dog.obstacle } }
-    var defect: String? { dog.defect }
+    var failureReason: String? { dog.defect }
     func allowWrites(until end: Moment?) {}
-    func leads(until end: Moment?) { dog.leads(until: end) }
-    func newStrike() -> GuardStrike? { nil }
-    func holdsWrites(from moment: Moment?) {}
+    func setWatchdogDeadline(_ end: Moment?) { dog.leads(until: end) }
+    func takeFencingEvent() -> FencingEvent? { nil }
+    func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
     var summary: String? { nil }
-    func follow(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.follow(settings ?? watchdog, cluster) }
+    func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.follow(settings ?? watchdog, cluster) }
 }
 
 @Suite("Watchdog") struct WatchdogTests {
@@ -66,14 +66,14 @@ private struct Leashed: LeaseGuard {
     func order(
         ttl: Int64 = 30, loopWait: Int64 = 10, margin: Int? = 5, mode: WatchdogSettings.Mode = .required,
         until end: Moment? = nil
-    ) -> WatchdogOrder {
+    ) -> WatchdogTarget {
         var settings = WatchdogSettings()
         (settings.mode, settings.device, settings.driver, settings.safetyMargin) = (
             mode, FilePath(pipe.path), .testing, margin
         )
         var cluster = ClusterSettings()
         (cluster.ttl, cluster.loopWait) = (.seconds(ttl), .seconds(loopWait))
-        return WatchdogOrder(settings, cluster, leadsUntil: end)
+        return WatchdogTarget(settings, cluster, leaseExpiry: end)
     }
 
     @Test(
@@ -90,11 +90,11 @@ private struct Leashed: LeaseGuard {
 
     @Test func `what can't work is told with a way out`() {
         let short = order(ttl: 20, loopWait: 10, margin: 11).problem
-        #expect(short?.saw == "the watchdog's timeout would be 9 s, less than loop_wait (10 s)")
+        #expect(short?.finding == "the watchdog's timeout would be 9 s, less than loop_wait (10 s)")
         #expect(short?.remedy.contains("raise ttl") == true)
         var missing = order()
         missing.settings.device = FilePath("\(directory)/none")
-        #expect(missing.problem?.saw == "\(directory)/none is not there")
+        #expect(missing.problem?.finding == "\(directory)/none is not there")
         #expect(missing.problem?.remedy.contains("modprobe softdog") == true)
     }
 
@@ -102,13 +102,13 @@ private struct Leashed: LeaseGuard {
     @Test(arguments: [5, 0, nil] as [Int?], [0.005, 3, 6, 9.5])
     func `it rings only when nobody renews the lease, and then before its end`(_ margin: Int?, _ latency: Double) throws
     {
-        var keeper = WatchdogKeeper(log: Self.log)
+        var keeper = WatchdogController(log: Self.log)
         var countdown = Countdown()
         var next: Moment?
         var end = start
         func tend(at now: Moment) {
             if let ringing = countdown.end { #expect(now < ringing, "reset while all was well") }
-            next = keeper.tend(order(margin: margin, until: end), at: now)
+            next = keeper.update(order(margin: margin, until: end), at: now)
             countdown.hear(pipe.heard(), at: now)
             if let ringing = countdown.end { #expect(ringing <= end, "the machine outlives the lease") }
         }
@@ -126,29 +126,29 @@ private struct Leashed: LeaseGuard {
     }
 
     @Test func `it stops counting when nothing can be written any more, and not because a lease is over`() {
-        var keeper = WatchdogKeeper(log: Self.log)
+        var keeper = WatchdogController(log: Self.log)
         let end = start + .seconds(30)
-        _ = keeper.tend(order(until: end), at: start)
+        _ = keeper.update(order(until: end), at: start)
         #expect(pipe.heard() == "Ctimeout=25\n1")
-        _ = keeper.tend(order(until: end), at: start + .seconds(10))
-        _ = keeper.tend(order(until: end), at: end - .milliseconds(100))
-        _ = keeper.tend(order(until: end), at: end + .seconds(100))
+        _ = keeper.update(order(until: end), at: start + .seconds(10))
+        _ = keeper.update(order(until: end), at: end - .milliseconds(100))
+        _ = keeper.update(order(until: end), at: end + .seconds(100))
         #expect(pipe.heard() == "")
-        #expect(keeper.isCounting)
-        _ = keeper.tend(order(), at: end + .seconds(101))
+        #expect(keeper.isArmed)
+        _ = keeper.update(order(), at: end + .seconds(101))
         #expect(pipe.heard() == "V")
     }
 
     @Test func `a device that can't be stopped is fed as long as the agent lives`() throws {
-        var keeper = WatchdogKeeper(log: Self.log) { (path, driver) throws(FileError) in
+        var keeper = WatchdogController(log: Self.log) { (path, driver) throws(FileError) in
             var device = try WatchdogDevice(opening: path, as: driver)
             device.canBeStopped = false
             return device
         }
         var countdown = Countdown()
         var now = start
-        func tend(_ order: WatchdogOrder) -> Moment? {
-            let next = keeper.tend(order, at: now)
+        func tend(_ order: WatchdogTarget) -> Moment? {
+            let next = keeper.update(order, at: now)
             countdown.hear(pipe.heard(), at: now)
             return next
         }
@@ -156,7 +156,7 @@ private struct Leashed: LeaseGuard {
         now = start + .seconds(10)
         // PostgreSQL is a standby from now on, for an hour.
         var next = tend(order())
-        #expect(!keeper.isCounting, "it guards no lease")
+        #expect(!keeper.isArmed, "it guards no lease")
         while let alarm = next, alarm < start + .seconds(3600) {
             now = alarm
             #expect(try now < #require(countdown.end), "the machine is reset, and all is well")
@@ -166,7 +166,7 @@ private struct Leashed: LeaseGuard {
         // It leads again, and then nobody renews the lease.
         let end = now + .seconds(30)
         next = tend(order(until: end))
-        #expect(keeper.isCounting)
+        #expect(keeper.isArmed)
         while let alarm = next {
             now = alarm
             next = tend(order(until: end))
@@ -178,29 +178,29 @@ private struct Leashed: LeaseGuard {
     }
 
     @Test func `new settings count from the next renewal on, off at once`() {
-        var keeper = WatchdogKeeper(log: Self.log)
-        _ = keeper.tend(order(until: start + .seconds(30)), at: start)
+        var keeper = WatchdogController(log: Self.log)
+        _ = keeper.update(order(until: start + .seconds(30)), at: start)
         _ = pipe.heard()
-        _ = keeper.tend(order(ttl: 60, until: start + .seconds(30)), at: start + .seconds(6))
+        _ = keeper.update(order(ttl: 60, until: start + .seconds(30)), at: start + .seconds(6))
         #expect(pipe.heard() == "")
-        _ = keeper.tend(order(ttl: 60, until: start + .seconds(70)), at: start + .seconds(10))
+        _ = keeper.update(order(ttl: 60, until: start + .seconds(70)), at: start + .seconds(10))
         #expect(pipe.heard() == "Ctimeout=55\n1")
-        _ = keeper.tend(order(ttl: 60, mode: .off, until: start + .seconds(70)), at: start + .seconds(11))
+        _ = keeper.update(order(ttl: 60, mode: .off, until: start + .seconds(70)), at: start + .seconds(11))
         #expect(pipe.heard() == "V")
     }
 
     @Test func `a device that can't be opened is tried again later`() throws {
-        var keeper = WatchdogKeeper(log: Self.log)
+        var keeper = WatchdogController(log: Self.log)
         var order = order(until: start + .seconds(300))
         // Something that can be written to, and is no watchdog.
         (order.settings.device, order.settings.driver) = ("/dev/null", .linux)
-        _ = keeper.tend(order, at: start)
-        #expect(keeper.problem(order, at: start)?.saw.hasPrefix("could not find out about /dev/null") == true)
+        _ = keeper.update(order, at: start)
+        #expect(keeper.problem(order, at: start)?.finding.hasPrefix("could not find out about /dev/null") == true)
         #expect(keeper.problem(order, at: start + .seconds(61)) == nil)
         order.settings.device = FilePath(pipe.path)
         order.settings.driver = .testing
-        _ = keeper.tend(order, at: start + .seconds(1))
-        #expect(keeper.isCounting && keeper.problem(order, at: start + .seconds(1)) == nil)
+        _ = keeper.update(order, at: start + .seconds(1))
+        #expect(keeper.isArmed && keeper.problem(order, at: start + .seconds(1)) == nil)
     }
 
     @Test func `where it is required and missing, nobody is promoted and nobody goes on leading`() async throws {
@@ -237,7 +237,7 @@ private struct Leashed: LeaseGuard {
         }
         dog.leads(until: rig.time.now + .seconds(3600))
         _ = await dog.obstacle
-        #expect(dog.gap != nil)
+        #expect(dog.unavailabilityReason != nil)
         dog.follow(order(mode: .automatic).settings, ClusterSettings())
         try await rig.eventually("it is fed") { hears("1") }
         dog.leads(until: nil)

@@ -21,7 +21,7 @@ import Testing
     ]) func `hosts and port`(_ text: String, _ host: String, _ port: Int) throws {
         let found = try #require(Address.split(text, defaultPort: 5432))
         #expect(found.host == host && found.port == port)
-        #expect(!Address.isOdd(found.host))
+        #expect(!Address.containsInvalidHost(found.host))
     }
 
     @Test(arguments: ["a:x", "a:0", "a:65536", "[::1]:x"]) func `no port`(_ text: String) {
@@ -29,6 +29,6 @@ import Testing
     }
 
     @Test func `a blank within a name is no list`() {
-        #expect(Address.isOdd("a b") && Address.isOdd("a, b c") && !Address.isOdd("a , b"))
+        #expect(Address.containsInvalidHost("a b") && Address.containsInvalidHost("a, b c") && !Address.containsInvalidHost("a , b"))
     }
 }

@@ -62,7 +62,7 @@ import Testing
         func login(_ file: String) throws -> Credentials? {
             let values = try tree(file)
             let merged = values.patched(with: EnvironmentReader(variables, beside: values).tree)
-            switch try StoreSettings(tree: merged) {
+            switch try DCSSettings(tree: merged) {
             case .etcd(let settings), .etcd3(let settings): return settings.credentials
             default: return nil
             }
@@ -123,9 +123,9 @@ import Testing
             "RAFT_PASSWORD",
             "CONSUL_TOKEN", "ZOOKEEPER_AUTH_DATA", "CITUS_HOST", "KUBERNETES_LABELS", "FOO_HOST", "NAME",
         ]
-        for name in taken { #expect(EnvironmentReader.isOurs("PATRONI_" + name), "\(name)") }
+        for name in taken { #expect(EnvironmentReader.isAgentVariable("PATRONI_" + name), "\(name)") }
         for name in ["PATRONI_BACKUP_BUCKET", "PATRONI_", "PATH", "KUBERNETES_SERVICE_HOST"] {
-            #expect(!EnvironmentReader.isOurs(name), "\(name)")
+            #expect(!EnvironmentReader.isAgentVariable(name), "\(name)")
         }
     }
 
@@ -141,7 +141,7 @@ import Testing
 
     @Test func `defaults pass their own checks`() {
         for setting in Schema.local + Schema.dynamic {
-            if let value = setting.fallback { #expect(setting.complaint(about: value) == nil, "\(setting.path)") }
+            if let value = setting.defaultValue { #expect(setting.validationError(for: value) == nil, "\(setting.path)") }
         }
     }
 }

@@ -88,7 +88,7 @@ import Testing
         ("ignore_slots: [{name: x}]", []),
     ])
     func `what the cluster shares is looked at in the same way`(text: String, lines: [String]) throws {
-        #expect(IgnoredSettings.shared(try tree(text)) == lines)
+        #expect(IgnoredSettings.inDynamicConfiguration(try tree(text)) == lines)
     }
 
     /// The keys of Patroni's own examples, also those that stand there as comments.
@@ -128,6 +128,6 @@ import Testing
              postgresql: {use_pg_rewind: true, pg_hba: [a], use_slots: true, parameters: null,
                           recovery_conf: {restore_command: cp}}}
             """
-        #expect(IgnoredSettings.shared(try tree(shared)) == [])
+        #expect(IgnoredSettings.inDynamicConfiguration(try tree(shared)) == [])
     }
 }

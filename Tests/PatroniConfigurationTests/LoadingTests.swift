@@ -91,7 +91,7 @@ func problems(_ patch: String) throws -> [String] {
         #expect(agent.name == "postgresql0")
         #expect(agent.namespace == "service")
         #expect(agent.restAPI.apiURL == "http://127.0.0.1:8008/patroni")
-        #expect(agent.store == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 2379)])))
+        #expect(agent.dcs == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 2379)])))
         #expect(agent.bootstrap?.initdb == [ToolOption("encoding", "UTF8"), ToolOption("data-checksums")])
         #expect(agent.postgres.rewind?.username == "rewind_user")
         #expect(agent.postgres.parameters == ["unix_socket_directories": ".."])
@@ -166,7 +166,7 @@ func problems(_ patch: String) throws -> [String] {
         let local = try tree(minimal).patched(with: [
             "postgresql": ["data_dir": .string(written), "bin_dir": .string(written)]
         ])
-        let place = ProcessPlace(home: "/home/x", workingDirectory: "/w/x")
+        let place = PathContext(home: "/home/x", workingDirectory: "/w/x")
         let postgres = try AgentConfiguration(local: local, at: place).postgres
         #expect(postgres.dataDirectory.string == path)
         #expect(postgres.configDirectory.string == path)
@@ -174,7 +174,7 @@ func problems(_ patch: String) throws -> [String] {
     }
 
     @Test func `defaults are Patroni's`() throws {
-        let place = ProcessPlace(home: "/home/x", workingDirectory: "/w")
+        let place = PathContext(home: "/home/x", workingDirectory: "/w")
         let agent = try AgentConfiguration(local: try tree(minimal), at: place)
         #expect(agent.postgres.passfile == "/home/x/pgpass")
         #expect(agent.postgres.startTimeout == .seconds(60))
@@ -222,7 +222,7 @@ func problems(_ patch: String) throws -> [String] {
     func `etcd's servers can be named in several ways`(
         section: String, endpoints: [Endpoint], tls: Bool, fixed: Bool
     ) throws {
-        guard case .etcd3(let settings) = try StoreSettings(tree: try tree("etcd3: \(section)")) else {
+        guard case .etcd3(let settings) = try DCSSettings(tree: try tree("etcd3: \(section)")) else {
             Issue.record("not etcd3")
             return
         }

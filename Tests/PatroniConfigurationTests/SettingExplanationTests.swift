@@ -40,8 +40,8 @@ import Testing
 
     private func memory(_ value: String, _ entries: [ParameterReading.Entry]) -> ParameterReading {
         ParameterReading(
-            name: "work_mem", value: value, context: "user", source: "configuration file", fallback: "4MB",
-            entries: entries, exceptions: ["role anna: work_mem=1GB"])
+            name: "work_mem", value: value, context: "user", source: "configuration file", defaultValue: "4MB",
+            entries: entries, overrides: ["role anna: work_mem=1GB"])
     }
 
     @Test func `ALTER SYSTEM shadows the file, which shadows the cluster`() {
@@ -80,7 +80,7 @@ import Testing
         let running = ParameterReading(
             name: "max_connections", value: "100", context: "postmaster", source: "command line",
             isPendingRestart: true,
-            fallback: "100",
+            defaultValue: "100",
             entries: [
                 .init(file: "/data/postgresql.conf", value: "200"),
                 .init(file: "/data/postgresql.auto.conf", value: "7"),
@@ -122,7 +122,7 @@ import Testing
     @Test func `a refused value in the file leaves what was read before`() {
         var sources = SettingSources(
             dynamic: [:], file: ["postgresql": ["listen": "nowhere:99999999"]], environment: [:])
-        sources.inUse = ["postgresql": ["listen": "127.0.0.1:5432"]]
+        sources.appliedLocal = ["postgresql": ["listen": "127.0.0.1:5432"]]
         let found = SettingExplanation("postgresql.listen", sources)
         #expect(found?.value == "127.0.0.1:5432")
         #expect(found?.notes.first?.hasPrefix("The file is refused") == true)
@@ -140,7 +140,7 @@ import Testing
         shared: String, written: String?, layer: String, note: String?
     ) {
         let running = ParameterReading(
-            name: "work_mem", value: written ?? "4MB", context: "user", source: "configuration file", fallback: "4MB",
+            name: "work_mem", value: written ?? "4MB", context: "user", source: "configuration file", defaultValue: "4MB",
             entries: written.map { [.init(file: "/data/postgresql.conf", value: $0)] } ?? [])
         let found = explain(
             "work_mem", dynamic: ["postgresql": ["parameters": ["work_mem": .string(shared)]]], running: running)
@@ -151,7 +151,7 @@ import Testing
 
     @Test func `a parameter that must be the same everywhere may be refused, and one may not exist`() {
         let running = ParameterReading(
-            name: "max_connections", value: "100", context: "postmaster", source: "command line", fallback: "100")
+            name: "max_connections", value: "100", context: "postmaster", source: "command line", defaultValue: "100")
         let found = explain(
             "max_connections", dynamic: ["postgresql": ["parameters": ["max_connections": "lots"]]], running: running)
         #expect(layers(found).prefix(2) == ["lots what the cluster shares ignored", "100 patroni itself counts"])

@@ -39,7 +39,7 @@ import Testing
     @Test func `where PostgreSQL is`() throws {
         let plain = try agent("{}").postgres
         #expect(plain.configDirectory == plain.dataDirectory && plain.configBaseName == "postgresql")
-        #expect(plain.binDirectory.isEmpty && plain.programNames.isEmpty && plain.database == "postgres")
+        #expect(plain.binDirectory.isEmpty && plain.binaryNames.isEmpty && plain.database == "postgres")
         #expect(plain.proxyAddress == nil)
         let postgres = try agent(
             """
@@ -59,7 +59,7 @@ import Testing
         #expect(postgres.dataDirectory == "data/one" && postgres.configDirectory == "/etc/pg")
         #expect(postgres.configBaseName == "main" && postgres.customConfigurationFile == "/etc/pg/mine.conf")
         #expect(postgres.binDirectory == "/usr/pg/bin" && postgres.database == "app")
-        #expect(postgres.programNames == ["pg_ctl": "pg_ctl15", "pg_rewind": "rewind15"])
+        #expect(postgres.binaryNames == ["pg_ctl": "pg_ctl15", "pg_rewind": "rewind15"])
     }
 
     @Test func `who logs in`() throws {
@@ -136,18 +136,18 @@ import Testing
     }
 
     @Test func `etcd's certificates`() throws {
-        let settings = try StoreSettings(tree: try tree("etcd: {host: h, protocol: https, cacert: a, cert: b, key: c}"))
+        let settings = try DCSSettings(tree: try tree("etcd: {host: h, protocol: https, cacert: a, cert: b, key: c}"))
         guard case .etcd(let etcd) = settings else {
             Issue.record("\(settings)")
             return
         }
-        #expect(etcd.usesTLS && etcd.tls.authorities == "a")
+        #expect(etcd.usesTLS && etcd.tls.caFile == "a")
         #expect(etcd.tls.identity == TLSIdentity(certificateFile: "b", keyFile: "c"))
     }
 
     @Test func `Consul's`() throws {
         func consul(_ section: String) throws -> ConsulSettings? {
-            guard case .consul(let found) = try StoreSettings(tree: try tree("consul: \(section)")) else { return nil }
+            guard case .consul(let found) = try DCSSettings(tree: try tree("consul: \(section)")) else { return nil }
             return found
         }
         let plain = try #require(try consul("{register_service: false}"))

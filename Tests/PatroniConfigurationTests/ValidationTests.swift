@@ -15,13 +15,13 @@ import Testing
         """
 
     private func complaints(_ patch: String) throws -> [String] {
-        Validation(try tree(Self.valid).patched(with: try tree(patch))).complaints.map(\.description)
+        Validation(try tree(Self.valid).patched(with: try tree(patch))).issues.map(\.description)
     }
 
     @Test func `what has to be there is missed, each table once`() throws {
         #expect(try complaints("{}") == [])
         #expect(
-            Validation(["name": "a", "postgresql": ["authentication": ["superuser": [:]]]]).complaints.map(
+            Validation(["name": "a", "postgresql": ["authentication": ["superuser": [:]]]]).issues.map(
                 \.description)
                 == [
                     "scope  is not defined.", "consul  is not defined.", "etcd  is not defined.",
@@ -77,11 +77,11 @@ import Testing
 
     @Test func `edit-config has the same doubts`() throws {
         let values = try tree("{standby_cluster: {primary_slot_name: x}, ttl: 10, postgresql: {pg_hba: []}}")
-        let doubts = DynamicSettings.doubts(values, replacing: [:])
+        let doubts = DynamicSettings.newWarnings(values, replacing: [:])
         #expect(doubts.contains("standby_cluster.host  is not defined."), "\(doubts)")
         #expect(doubts.contains("postgresql.pg_hba [] is an empty list"), "\(doubts)")
         #expect(doubts.count { $0.hasPrefix("ttl") } == 1, "\(doubts)")
-        #expect(DynamicSettings.doubts(values, replacing: values) == [])
+        #expect(DynamicSettings.newWarnings(values, replacing: values) == [])
     }
 
     @Test(arguments: [
@@ -92,7 +92,7 @@ import Testing
         ("{postgresql: {parameters: {checkpoint_timeout: 5Min}}}", "is 5min meant?"),
     ])
     func `edit-config names what members would leave out`(text: String, complaint: String) throws {
-        let doubts = DynamicSettings.doubts(try tree(text), replacing: [:])
+        let doubts = DynamicSettings.newWarnings(try tree(text), replacing: [:])
         #expect(doubts.count == 1 && doubts[0].contains(complaint), "\(doubts)")
     }
 
@@ -101,6 +101,6 @@ import Testing
         "{postgresql: {parameters: {work_mem: 16MB, log_rotation_age: 1d, random_page_cost: '1.1', DateStyle: 'iso, mdy'}}}",
     ])
     func `and lets pass what they take`(text: String) throws {
-        #expect(DynamicSettings.doubts(try tree(text), replacing: [:]) == [])
+        #expect(DynamicSettings.newWarnings(try tree(text), replacing: [:]) == [])
     }
 }

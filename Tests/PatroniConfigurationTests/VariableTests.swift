@@ -39,10 +39,10 @@ import Testing
         case ("log.loggers", _): "sample: DEBUG"
         case ("etcd.url", _), ("etcd.proxy", _), ("etcd3.url", _), ("etcd3.proxy", _), ("consul.url", _):
             "http://sample:77"
-        case (_, .flag): setting.fallback == true ? "off" : "on"
-        case (_, .whole(let range, _)): "\(range.lowerBound + 77)"
+        case (_, .flag): setting.defaultValue == true ? "off" : "on"
+        case (_, .integer(let range, _)): "\(range.lowerBound + 77)"
         // A word that is refused has been read, too.
-        case (_, .choice(let words)): words.last { .string($0.lowercased()) != setting.fallback } ?? "sample"
+        case (_, .choice(let words)): words.last { .string($0.lowercased()) != setting.defaultValue } ?? "sample"
         case (_, .address), (_, .addresses): "sample:77"
         case (_, .table): "sample: value"
         case (_, .tables): "{port: 77}"

@@ -11,7 +11,7 @@ import Testing
 @Suite struct ZooKeeperSettingsTests {
     private func settings(_ yaml: String) throws -> ZooKeeperSettings {
         let tree = LegacyForms.rewritten(try #require(try YAML.parse(yaml, source: "test").object))
-        guard case .zookeeper(let settings) = try StoreSettings(tree: tree) else {
+        guard case .zookeeper(let settings) = try DCSSettings(tree: tree) else {
             throw ConfigurationError("another store")
         }
         return settings
@@ -43,15 +43,15 @@ import Testing
             """)
         #expect(found.usesTLS)
         #expect(found.tls.verifiesServer)
-        #expect(found.tls.authorities == "ca")
+        #expect(found.tls.caFile == "ca")
         #expect(
             found.tls.identity == TLSIdentity(certificateFile: "mine", keyFile: "its", keyPassword: "secret"))
         #expect(
             found.grants == [
-                .init(rights: 5, scheme: "x509", name: "CN=a,OU=b"),
-                .init(rights: 31, scheme: "digest", name: "me:hash="),
+                .init(permissions: 5, scheme: "x509", name: "CN=a,OU=b"),
+                .init(permissions: 31, scheme: "digest", name: "me:hash="),
             ])
-        #expect(found.logins == [.init(scheme: "digest", secret: "me:secret")])
+        #expect(found.authData == [.init(scheme: "digest", secret: "me:secret")])
         #expect(try !settings("zookeeper: {hosts: a, verify: false}").tls.verifiesServer)
     }
 

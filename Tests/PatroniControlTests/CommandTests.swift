@@ -20,14 +20,14 @@ final class ScriptedTerminal: Terminal {
 
     init(_ lines: [String]) { state = Mutex((lines, "", "")) }
 
-    var isScreen: Bool { false }
+    var isOutputTerminal: Bool { false }
     var isInteractive: Bool { false }
     var hasFailedToWrite: Bool { false }
     var output: String { state.withLock { $0.output } }
     var complaints: String { state.withLock { $0.complaints } }
 
     func write(_ text: String) { state.withLock { $0.output += text } }
-    func complain(_ text: String) { state.withLock { $0.complaints += text + "\n" } }
+    func printError(_ text: String) { state.withLock { $0.complaints += text + "\n" } }
     func readLine() async -> String? { state.withLock { $0.lines.isEmpty ? nil : $0.lines.removeFirst() } }
 }
 
@@ -53,7 +53,7 @@ struct Run {
                 terminal: ScriptedTerminal([]),
                 configuration: try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
                 logger: Logger(label: "test"))
-            let store = try session.store("demo", nil)
+            let store = try session.dcs("demo", nil)
             #expect(
                 await store.writeConfiguration(configuration, ifVersion: nil, by: session.deadline(.seconds(100)))
                     .isWritten)

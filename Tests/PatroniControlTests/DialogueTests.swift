@@ -19,7 +19,7 @@ import Testing
 /// A cluster as its store knows it: alpha leads, beta and gamma follow. Nobody answers at their addresses.
 private final class ClusterOnPaper: Sendable {
     let folder: String
-    private let stores: [any ConfigurationStore]
+    private let stores: [any DCSClient]
 
     init(_ configuration: JSONObject = [:], sync: SyncState? = nil) async throws {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
@@ -27,13 +27,13 @@ private final class ClusterOnPaper: Sendable {
         let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]])
         let (time, logger) = (SystemTime(), Logger(label: "test"))
         let soon = time.now + .seconds(100)
-        var stores: [any ConfigurationStore] = []
+        var stores: [any DCSClient] = []
         for name in ["alpha", "beta", "gamma"] as [MemberName] {
-            var agent = control.storeConfiguration(scope: "batman", group: nil)
+            var agent = control.dcsConfiguration(scope: "batman", group: nil)
             agent.name = name
-            let store = try StoreFactory.make(configuration: agent, isControl: false, time: time, logger: logger)
+            let store = try DCSFactory.make(configuration: agent, isControl: false, time: time, logger: logger)
             stores.append(store)
-            await store.use(StoreTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
+            await store.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
             var member = Member(name: name)
             (member.state, member.role) = (.running, name == "alpha" ? .primary : .replica)
             member.connectionURL = "postgres://127.0.0.1:1/postgres"

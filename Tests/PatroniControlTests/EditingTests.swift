@@ -56,7 +56,7 @@ import Testing
 
     @Test func `an editor that isn't there is said so`() async {
         await #expect(throws: ControlError.failed("/nowhere/vim can't be run: No such file or directory")) {
-            try await OtherProgram.run("/nowhere/vim", [], [:])
+            try await InteractiveProgram.run("/nowhere/vim", [], [:])
         }
     }
 
@@ -65,22 +65,22 @@ import Testing
         let page: JSONObject = ["at": "2033-05-18T03:33:30+00:00", "recent": []]
         var present = page
         present["last_failure"] = .some(.null)
-        #expect(TrialOfChange.Undoer(WhyReport.Answer(member: "old", kind: .page(.object(page))), at: now) == nil)
-        #expect(TrialOfChange.Undoer(WhyReport.Answer(member: "patroni", kind: .keepsNoRecord), at: now) == nil)
+        #expect(ProvisionalChange.RollbackMember(WhyReport.Response(member: "old", kind: .page(.object(page))), at: now) == nil)
+        #expect(ProvisionalChange.RollbackMember(WhyReport.Response(member: "patroni", kind: .unsupported), at: now) == nil)
         let undoer = try #require(
-            TrialOfChange.Undoer(WhyReport.Answer(member: "new", kind: .page(.object(present))), at: now))
+            ProvisionalChange.RollbackMember(WhyReport.Response(member: "new", kind: .page(.object(present))), at: now))
         #expect(undoer.clockAhead == .seconds(10))
 
-        let time = try #require(TimeToConfirm(argument: "5m"))
+        let time = try #require(ConfirmationTimeout(argument: "5m"))
         func promise(isLeader: Bool) throws -> String {
-            let trial = TrialOfChange(time, by: undoer, isLeader: isLeader)
-            return trial.promise(try trial.marked(["ttl": 30], over: ["ttl": 40], now), nil)
+            let trial = ProvisionalChange(time, by: undoer, isLeader: isLeader)
+            return trial.rollbackNotice(try trial.addingRollbackRecord(["ttl": 30], over: ["ttl": 40], now), nil)
         }
         #expect(
-            try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.stamp(now + .seconds(300))), unless"))
+            try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless"))
         // A replica waits for two turns and five seconds.
         let late = try promise(isLeader: false)
-        #expect(late.hasPrefix("It is undone at \(LocalTime.stamp(now + .seconds(325))) by new ("), "\(late)")
+        #expect(late.hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(325))) by new ("), "\(late)")
     }
 
     /// `date` prints the zone's name, which means something only here.
@@ -92,9 +92,9 @@ import Testing
         var text = [CChar](repeating: 0, count: 100)
         strftime(&text, text.count, "%a %b %e %H:%M:%S %Z %Y", &parts)
         let typed = String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        #expect(try LocalTime.schedule(typed, now: WallTime(secondsSince1970: 0))?.time == now, "\(typed)")
+        #expect(try LocalTime.parseSchedule(typed, now: WallTime(secondsSince1970: 0))?.time == now, "\(typed)")
         #expect(throws: ControlError.self) {
-            try LocalTime.schedule("2033-05-18 10:00 XYZ", now: WallTime(secondsSince1970: 0))
+            try LocalTime.parseSchedule("2033-05-18 10:00 XYZ", now: WallTime(secondsSince1970: 0))
         }
     }
 
@@ -104,16 +104,16 @@ import Testing
         ("2030-01-01T10:00-0530", "2030-01-01T10:00:00-05:30"),
     ])
     func `a schedule keeps the zone it was typed in`(text: String, iso: String) throws {
-        #expect(try LocalTime.schedule(text, now: WallTime(secondsSince1970: 0))?.iso == iso)
+        #expect(try LocalTime.parseSchedule(text, now: WallTime(secondsSince1970: 0))?.iso == iso)
     }
 
     @Test(arguments: [nil, "", "now"])
     func `now is no schedule`(text: String?) throws {
-        #expect(try LocalTime.schedule(text, now: WallTime(secondsSince1970: 0)) == nil)
+        #expect(try LocalTime.parseSchedule(text, now: WallTime(secondsSince1970: 0)) == nil)
     }
 
     @Test func `rubbish is no schedule either`() {
-        #expect(throws: ControlError.self) { try LocalTime.schedule("rubbish", now: WallTime(secondsSince1970: 0)) }
+        #expect(throws: ControlError.self) { try LocalTime.parseSchedule("rubbish", now: WallTime(secondsSince1970: 0)) }
     }
 
     static let addresses: [(String, JSONObject)] = [
@@ -130,15 +130,15 @@ import Testing
 
     @Test(arguments: addresses)
     func `a store can be named by its address`(url: String, tree: JSONObject) throws {
-        #expect(try StoreAddress.apply(url, to: ["etcd3": ["host": "x"], "embedded": ["path": "y"]]) == tree)
+        #expect(try DCSAddress.apply(url, to: ["etcd3": ["host": "x"], "embedded": ["path": "y"]]) == tree)
     }
 
     @Test func `an unknown scheme is refused`() {
-        #expect(throws: ControlError.failed("Unknown dcs scheme: foo")) { try StoreAddress.apply("foo://x", to: [:]) }
+        #expect(throws: ControlError.failed("Unknown dcs scheme: foo")) { try DCSAddress.apply("foo://x", to: [:]) }
     }
 
     @Test(arguments: [("9.5.2", true), ("10.1", true), ("15", false), ("9.6", false), ("a.b.c", false), ("", false)])
     func `versions are checked as Patroni checks them`(text: String, isGood: Bool) {
-        #expect((RestartCommand.complaint(aboutVersion: text) == nil) == isGood)
+        #expect((RestartCommand.validationError(forVersion: text) == nil) == isGood)
     }
 }

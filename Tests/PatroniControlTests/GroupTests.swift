@@ -31,7 +31,7 @@ import Testing
     @Test func `a list without a group shows all of them, the coordinator first`() {
         let view = ClusterView(
             scope: "shop", cluster: group("c", 5432),
-            part: .all(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)]))
+            groupSelection: .all(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)]))
         let text = #"""
             + Citus cluster: shop -----------+---------+---------+----+-------------+-----+------------+-----+
             | Group | Member | Host          | Role    | State   | TL | Receive LSN | Lag | Replay LSN | Lag |
@@ -50,12 +50,12 @@ import Testing
         #expect(MemberTable(view: view).text() == text)
         #expect(view.members(.leader).map(\.name.text) == ["c", "x", "y"])
         #expect(view.members(.replica).map(\.name.text) == ["cb", "xb", "yb"])
-        let json = MemberTable(view: view, shape: .list(.json)).text()
+        let json = MemberTable(view: view, layout: .list(.json)).text()
         #expect(json.hasPrefix(#"[{"Cluster": "shop", "Group": 0, "Member": "c","#), "\(json)")
     }
 
     @Test func `a single group says which it is`() {
-        let view = ClusterView(scope: "shop", cluster: group("x", 5432), part: .group(2))
+        let view = ClusterView(scope: "shop", cluster: group("x", 5432), groupSelection: .group(2))
         let text = MemberTable(view: view).text()
         #expect(text.hasPrefix("+ Citus cluster: shop (group: 2, 7364973642378237452) "), "\(text)")
         #expect(text.contains("\n| Member | ") && text.contains("\n| x "), "\(text)")
@@ -76,7 +76,7 @@ import Testing
             configuration: try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
             logger: Logger(label: "test"))
         for group in [0, 1, 2] {
-            let store = try session.store("demo", group)
+            let store = try session.dcs("demo", group)
             let deadline = session.deadline(.seconds(100))
             #expect(
                 await store.writeConfiguration(["ttl": .int(Int64(30 + group))], ifVersion: nil, by: deadline).isWritten

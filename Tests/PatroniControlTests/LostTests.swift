@@ -22,7 +22,7 @@ import Testing
         var orders = LostRows(database: "app", table: "public.orders")
         (orders.inserted, orders.updated) = (4, 1)
         var old = LostRows(database: "app", table: "public.old")
-        old.fate = .dropped
+        old.tableEvent = .dropped
         loss.tables = [old, orders]
         return loss
     }
@@ -35,7 +35,7 @@ import Testing
         var report = LostReport(history: [row(1, 0x500_0148), row(2, 0x600_0000)])
         report.add(.tails([tail("pg2", 2, 0x600_0000, Loss())]))
         report.add(.tails([tail("pg1", 1, 0x500_0148, loss)]))
-        report.add(.complaint("pg3 can't be asked: connection refused"))
+        report.add(.error("pg3 can't be asked: connection refused"))
         let text = report.text(.pretty) { _ in 0 }
         for part in [
             "| pg1    | 2026-11-21 12:00:01+00:00 |  1 | 0/5000148 | 0/5001148 |            3 |    5 |",
@@ -54,7 +54,7 @@ import Testing
             (leader.role, leader.timeline) = (role, Timeline(timeline))
             var report = LostReport(history: history)
             report.check(leader: role == nil ? nil : leader)
-            return report.complaints.count
+            return report.errors.count
         }
         #expect(gaps(nil, timeline: 1) == 1)
         #expect(gaps(.replica, timeline: 1) == 1)
@@ -84,14 +84,14 @@ import Testing
         var history = [row(1, 0x500_0148), row(2, 0x600_0000)]
         (history[0].newLeader, history[0].time) = ("pg2", "2026-11-21T12:00:00+00:00")
         let (first, second) = (tail("pg1", 1, 0x500_0148, Loss()), tail("pg2", 2, 0x600_0000, Loss()))
-        func gaps(_ answers: LostReport.Answer...) -> Int {
+        func gaps(_ answers: LostReport.Response...) -> Int {
             var report = LostReport(history: history)
             for answer in answers { report.add(answer) }
             #expect(report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.gaps.isEmpty)
             return report.gaps.count
         }
         #expect(gaps(.tails([first, second])) == 0)
-        #expect(gaps(.tails([first, second]), .complaint("pg3 can't be asked")) == 1)
+        #expect(gaps(.tails([first, second]), .error("pg3 can't be asked")) == 1)
         #expect(gaps(.tails([second])) == 1)
         #expect(gaps(.tails([first, tail("pg3", 2, 0x600_0000, Loss())])) == 1)
         var (replica, unverified) = (first, first)
@@ -135,9 +135,9 @@ import Testing
         var known = tail("pg1", 1, 0x500_0148, loss)
         known.timelines = [Timeline(2), Timeline(1)]
         known.systemIdentifier = SystemIdentifier("7722959083555781244")
-        (known.version, known.folder, known.begin) = (17, "/data.lost/x", LSN(0x500_0000))
+        (known.version, known.directory, known.begin) = (17, "/data.lost/x", LSN(0x500_0000))
         #expect(LostTail(json: .object(known.json)) == known)
         #expect(
-            known.sentence == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")
+            known.summary == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")
     }
 }

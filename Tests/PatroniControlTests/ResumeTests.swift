@@ -18,11 +18,11 @@ import Testing
 /// A scripted terminal with a person in front of it.
 private struct InteractiveTerminal: Terminal {
     let script: ScriptedTerminal
-    var isScreen: Bool { false }
+    var isOutputTerminal: Bool { false }
     var hasFailedToWrite: Bool { false }
     var isInteractive: Bool { true }
     func write(_ text: String) { script.write(text) }
-    func complain(_ text: String) { script.complain(text) }
+    func printError(_ text: String) { script.printError(text) }
     func readLine() async -> String? { await script.readLine() }
 }
 
@@ -41,13 +41,13 @@ private struct InteractiveTerminal: Terminal {
     @Test func `only a former primary that reports its state is accounted for`() {
         let standby = MemberReport(server: .standby(LSN(1), isStreaming: false))
         let both = cluster(["alpha": .primary, "beta": .replica])
-        #expect(FormerPrimary.problem(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
+        #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
         #expect(
-            FormerPrimary.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable") == true)
-        #expect(FormerPrimary.problem(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
-        #expect(FormerPrimary.problem(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
+            FormerPrimaryCheck.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable") == true)
+        #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
+        #expect(FormerPrimaryCheck.problem(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
         let restarted = cluster(["alpha": .replica], syncLeader: "alpha")
-        #expect(FormerPrimary.problem(in: restarted, reports: ["alpha": standby]) == nil)
+        #expect(FormerPrimaryCheck.problem(in: restarted, reports: ["alpha": standby]) == nil)
     }
 
     /// The only member is a replica whose REST API is down, so "accessible" in the error shows that the request was attempted.
@@ -63,14 +63,14 @@ private struct InteractiveTerminal: Terminal {
         let directory = String(cString: try #require(mkdtemp(&template)))
         defer { try? FileTree.remove(FilePath(directory)) }
         let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
-        var agent = control.storeConfiguration(scope: "demo", group: nil)
+        var agent = control.dcsConfiguration(scope: "demo", group: nil)
         agent.name = "beta"
         let deadline = SystemTime().now + .seconds(100)
-        let store = try StoreFactory.make(
+        let store = try DCSFactory.make(
             configuration: agent, isControl: false, time: SystemTime(), logger: Logger(label: "test"))
-        await store.use(StoreTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
+        await store.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
         var member = Member(name: "beta")
-        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(Machine.freePort()))/patroni")
+        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(SystemInfo.freePort()))/patroni")
         #expect(await store.publishMember(member.json, by: deadline).isWritten)
         #expect(await store.writeConfiguration(["pause": true], ifVersion: nil, by: deadline).isWritten)
 

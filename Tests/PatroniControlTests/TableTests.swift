@@ -124,7 +124,7 @@ enum Example {
                                   to: b
 
             """#
-        #expect(MemberTable(view: Example.quorum, shape: .topology).text() == text)
+        #expect(MemberTable(view: Example.quorum, layout: .topology).text() == text)
     }
 
     @Test func `a topology shows tags in one line`() {
@@ -141,7 +141,7 @@ enum Example {
             +---------------+----------------+---------+------------------+----+-------------+-----+------------+-----+-----------------+-----------------------------------------------+---------------------------------------------+---------------------------+
 
             """#
-        #expect(MemberTable(view: Example.rich, shape: .topology).text() == text)
+        #expect(MemberTable(view: Example.rich, layout: .topology).text() == text)
     }
 
     @Test func `a cluster that is not there is an empty table`() {
@@ -176,7 +176,7 @@ enum Example {
 
             """#
         #expect(
-            MemberTable(view: Example.rich, shape: .list(.tsv)).text().split(
+            MemberTable(view: Example.rich, layout: .list(.tsv)).text().split(
                 separator: "\t", omittingEmptySubsequences: false
             )
             .joined(separator: "<TAB>") == text)
@@ -187,7 +187,7 @@ enum Example {
             [{"Cluster": "batman", "Member": "postgresql0", "Host": "127.0.0.1:5432", "Role": "Leader", "State": "running", "TL": 3}, {"Cluster": "batman", "Member": "postgresql1", "Host": "127.0.0.1:5433", "Role": "Replica", "State": "streaming", "TL": 3, "Receive LSN": "0/3C00000", "Receive Lag": 4, "Replay LSN": "0/3276980", "Replay Lag": 14, "Pending restart": "*", "Pending restart reason": "max_connections: 100->200\nshared_preload_libraries: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa->bbbbbbbbbbbbbbbbbbbbb", "Scheduled restart": "2026-12-01T10:00:00+00:00 if version < 15.9", "Tags": {"clonefrom": true, "x": "y z"}}, {"Cluster": "batman", "Member": "postgresql2", "Host": "127.0.0.1:5434", "Role": "Replica", "State": "creating replica", "Receive LSN": "unknown", "Replay LSN": "unknown"}]
 
             """#
-        #expect(MemberTable(view: Example.rich, shape: .list(.json)).text() == text)
+        #expect(MemberTable(view: Example.rich, layout: .list(.json)).text() == text)
     }
 
     @Test func `programs read yaml`() {
@@ -231,12 +231,12 @@ enum Example {
 
 
             """#
-        #expect(MemberTable(view: Example.quorum, shape: .list(.yaml)).text() == text)
+        #expect(MemberTable(view: Example.quorum, layout: .list(.yaml)).text() == text)
     }
 
     @Test func `members that replicate in a circle don't hang the tree`() {
         let circle = view(
             "x", ["members/a": #"{"tags":{"replicatefrom":"b"}}"#, "members/b": #"{"tags":{"replicatefrom":"a"}}"#])
-        #expect(MemberTable(view: circle, shape: .topology).text().contains("Member"))
+        #expect(MemberTable(view: circle, layout: .topology).text().contains("Member"))
     }
 }

@@ -38,21 +38,21 @@ enum TopExample {
         let cluster = view("batman", keys).cluster
         var facts = ClusterFacts(scope: "batman", cluster: cluster, settings: cluster.settings, at: noon)
         for member in facts.cluster.members {
-            facts.answers[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
+            facts.responses[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
         }
         if let leader {
-            facts.lease = LeaseView(holder: MemberName(leader), ends: noon + .seconds(21), ttl: .seconds(30))
+            facts.lease = LeaseView(holder: MemberName(leader), expiresAt: noon + .seconds(21), ttl: .seconds(30))
         }
         return facts
     }
 
-    static func answer(role: String, _ more: JSONObject = [:]) -> MemberAnswer {
+    static func answer(role: String, _ more: JSONObject = [:]) -> MemberResponse {
         var page: JSONObject = [
             "state": "running", "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970),
         ]
         for (key, value) in more.pairs { page[key] = value }
         let writes = role == "primary" ? WriteReport(.written, at: noon, commitLevel: "on") : nil
-        return MemberAnswer(status: .page(.object(page)), writes: writes)
+        return MemberResponse(status: .page(.object(page)), writes: writes)
     }
 
     static func text(_ facts: ClusterFacts, _ panel: TopModel.Panel = .events, width: Int = 80, height: Int? = nil)
@@ -73,8 +73,8 @@ enum TopExample {
     private let facts = TopExample.facts()
 
     @Test func `a healthy cluster`() {
-        let clock = LocalTime.clock(TopExample.noon)
-        let change = LocalTime.stamp(WallTime(secondsSince1970: 1_795_168_800)).prefix(16)
+        let clock = LocalTime.timeOfDay(TopExample.noon)
+        let change = LocalTime.timestamp(WallTime(secondsSince1970: 1_795_168_800)).prefix(16)
         #expect(
             TopExample.text(facts) == """
                  batman                                                                \(clock)
@@ -109,7 +109,7 @@ enum TopExample {
 
     @Test func `advice names its key, and the lease runs down`() {
         var facts = TopExample.facts()
-        facts.answers["pg1"] = MemberAnswer(status: .silent("connection refused"))
+        facts.responses["pg1"] = MemberResponse(status: .unreachable("connection refused"))
         #expect(TopExample.text(facts).contains("when the lease ends, in 21 s at the latest."))
         let paused = TopExample.facts(#"{"pause":true}"#)
         (facts.cluster, facts.settings) = (paused.cluster, paused.settings)
@@ -147,7 +147,7 @@ enum TopExample {
         let paused = TopExample.facts(#"{"pause":true}"#)
         for (facts, letters) in [(facts, "srip"), (paused, "srip"), (TopExample.facts(leader: nil), "s")] {
             for letter in letters {
-                let question = try #require(Assessment(facts).question(for: letter), "\(letter)")
+                let question = try #require(Assessment(facts).prompt(for: letter), "\(letter)")
                 for choice in question.choices {
                     #expect(try Patronictl.parseAsRoot(choice.command) is any ControlCommand, "\(choice.command)")
                 }
@@ -162,7 +162,7 @@ enum TopExample {
     }
 
     @Test func `nothing from outside steers the terminal`() {
-        let line = InkedLine("a\u{1B}[2Jb\u{9B}1m\u{202E}c\n", .bad)
+        let line = StyledLine("a\u{1B}[2Jb\u{9B}1m\u{202E}c\n", .bad)
         #expect(line.text == "a [2Jb 1m c ")
         #expect(line.escaped(.colours) == "\u{1B}[1;31ma [2Jb 1m c \u{1B}[0m")
         #expect(line.escaped(.none) == line.text)
@@ -174,16 +174,16 @@ enum TopExample {
         var question = TopModel(facts: facts)
         _ = question.press(.character("s"))
         var ill = TopExample.facts(#"{"ttl":30}"#, leader: nil)
-        ill.answers["pg2"] = MemberAnswer(status: .silent("connection refused"))
+        ill.responses["pg2"] = MemberResponse(status: .unreachable("connection refused"))
         for (facts, panel) in [
             (facts, TopModel.Panel.events), (facts, .help), (facts, question.panel), (ill, .events),
-            (facts, .told((1...99).map { "line \($0)" }, from: 3)),
+            (facts, .output((1...99).map { "line \($0)" }, from: 3)),
         ] {
             var model = TopModel(facts: facts)
             model.panel = panel
             let lines = TopScreen(model, now: TopExample.noon, width: width, height: height).lines
             #expect(lines.count <= max(2, height))
-            #expect(lines.allSatisfy { $0.text.columns <= max(20, width) })
+            #expect(lines.allSatisfy { $0.text.displayWidth <= max(20, width) })
             // Whether writes work is on every screen.
             if height > 2 { #expect(lines[1].text.contains("Writes"), "\(lines.map(\.text))") }
         }

@@ -20,15 +20,15 @@ import Testing
     }
 
     @Test func `an abort does not end the downtime`() {
-        let (plan, start) = (MajorUpgrade(UpgradeQuestion(version: 17)), Moment(nanoseconds: 0))
+        let (plan, start) = (MajorUpgrade(UpgradeRequest(version: 17)), Moment(nanoseconds: 0))
         var downtime = WriteDowntime(plan)
-        downtime.observe(plan.at(.convert), at: start)
-        downtime.observe(plan.at(.cancelled), at: start + .seconds(1))
+        downtime.observe(plan.advanced(to: .convert), at: start)
+        downtime.observe(plan.advanced(to: .cancelled), at: start + .seconds(1))
         #expect(downtime.isOngoing)
         #expect(downtime.end(at: start + .seconds(9)) == "Writes were away for 9 s")
 
-        var late = WriteDowntime(plan.at(.convert))
-        late.observe(plan.at(.convert), at: start)
+        var late = WriteDowntime(plan.advanced(to: .convert))
+        late.observe(plan.advanced(to: .convert), at: start)
         #expect(late.end(at: start + .seconds(2)) == "Writes were away for at least 2 s")
     }
 }

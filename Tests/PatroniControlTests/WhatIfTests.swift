@@ -7,25 +7,25 @@ import Testing
 @testable import PatroniDiagnostics
 
 @Suite("what-if and ready") struct WhatIfTests {
-    static let sentences: [(String, String?, WhatIfWords.Question)] = [
-        ("alpha dies", nil, .event(.dies("alpha"))), ("batman alpha dies", "batman", .event(.dies("alpha"))),
-        ("alpha is cut off", nil, .event(.isCutOff("alpha"))), ("store is gone", nil, .event(.storeIsGone)),
-        ("batman store is gone", "batman", .event(.storeIsGone)),
+    static let sentences: [(String, String?, WhatIfArguments.Query)] = [
+        ("alpha dies", nil, .event(.failure("alpha"))), ("batman alpha dies", "batman", .event(.failure("alpha"))),
+        ("alpha is cut off", nil, .event(.partition("alpha"))), ("store is gone", nil, .event(.dcsOutage)),
+        ("batman store is gone", "batman", .event(.dcsOutage)),
         ("switchover to beta", nil, .event(.switchover(to: "beta"))), ("switchover", nil, .event(.switchover(to: nil))),
         ("batman apply new.yml", "batman", .apply("new.yml")),
     ]
 
     @Test(arguments: sentences)
-    func `events are plain sentences`(_ text: String, _ scope: String?, _ question: WhatIfWords.Question) throws {
-        let words = try #require(WhatIfWords(text.split(separator: " ").map(String.init)))
+    func `events are plain sentences`(_ text: String, _ scope: String?, _ question: WhatIfArguments.Query) throws {
+        let words = try #require(WhatIfArguments(text.split(separator: " ").map(String.init)))
         #expect(words.scope == scope)
-        #expect(words.question == question)
-        #expect(WhatIfWords([text]) == words, "in quotes")
+        #expect(words.query == question)
+        #expect(WhatIfArguments([text]) == words, "in quotes")
     }
 
     @Test(arguments: ["", "alpha", "dies", "a b c dies", "alpha is gone", "switchover to"])
     func `anything else is refused`(_ text: String) {
-        #expect(WhatIfWords(text.split(separator: " ").map(String.init)) == nil)
+        #expect(WhatIfArguments(text.split(separator: " ").map(String.init)) == nil)
     }
 
     @Test func `a store that can't be read is unknown, not no`() async {

@@ -10,29 +10,29 @@ import Testing
 @Suite("why") struct WhyTests {
     private let noon = WallTime(secondsSince1970: 1_795_262_400)
 
-    private func story(_ member: MemberName, _ before: Standing?, _ after: Standing?, _ seconds: Int) -> JSON {
+    private func story(_ member: MemberName, _ before: SteadyState?, _ after: SteadyState?, _ seconds: Int) -> JSON {
         let at = noon + .seconds(seconds)
-        let line = Story.Line(at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", because: "Why.")
+        let line = TransitionReport.Line(at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", ruleExplanation: "Why.")
         return .object(
-            Story(member: member, before: before, after: after, began: at, ended: at + .milliseconds(20), lines: [line])
+            TransitionReport(member: member, before: before, after: after, began: at, ended: at + .milliseconds(20), lines: [line])
                 .json)
     }
 
-    private func page(_ change: JSON, _ leaderChange: JSON? = nil, nobody: JSON = .null) -> WhyReport.Answer.Kind {
+    private func page(_ change: JSON, _ leaderChange: JSON? = nil, nobody: JSON = .null) -> WhyReport.Response.Kind {
         .page([
             "recent": [], "last_change": change, "last_leader_change": leaderChange ?? change, "nobody_leads": nobody,
         ])
     }
 
-    private func report(_ answers: [WhyReport.Answer], leader: MemberName? = "beta", one: Bool = false) -> WhyReport {
-        WhyReport(scope: "batman", leader: leader, isAboutOneMember: one, answers: answers)
+    private func report(_ answers: [WhyReport.Response], leader: MemberName? = "beta", one: Bool = false) -> WhyReport {
+        WhyReport(scope: "batman", leader: leader, isAboutOneMember: one, responses: answers)
     }
 
     @Test func `the member that took over tells, the others are named`() {
         let report = report([
             .init(member: "alpha", kind: .unreachable("connection refused")),
             .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7))),
-            .init(member: "delta", kind: .keepsNoRecord),
+            .init(member: "delta", kind: .unsupported),
             .init(member: "gamma", kind: page(story("gamma", .following("alpha"), .following("beta"), 8))),
         ])
         #expect(
@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test func `an earlier leader's story is not told as the present one's`() {
-        let old = WhyReport.Answer(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
+        let old = WhyReport.Response(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
         let unknown = report([old, .init(member: "beta", kind: .unreachable("no answer"))]).text(zone: { _ in 0 })
         #expect(unknown.hasPrefix("No member that could be asked has seen how beta became the leader.\n"))
         // By alpha's clock, which is ahead, its own takeover was the later one.

@@ -7,7 +7,7 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Notices") struct ClusterWatchTests {
-    private static let patience = ClusterWatch.patience(ClusterSettings())
+    private static let patience = ClusterEventMonitor.reportDelay(ClusterSettings())
 
     private static func cluster(_ change: (inout Cluster) -> Void = { _ in }) -> Cluster {
         var cluster = Cluster.healthy
@@ -18,11 +18,11 @@ import Testing
 
     /// What is told of each cluster, which lasts for a while, with the events' names.
     private func told(_ clusters: [Cluster], _ settings: ClusterSettings = ClusterSettings()) -> [String] {
-        var (watch, now) = (ClusterWatch(), Moment.start)
+        var (watch, now) = (ClusterEventMonitor(), Moment.start)
         var found: [String] = []
         for cluster in clusters {
             for _ in 0..<5 {
-                found += watch.look(at: cluster, settings, at: now).map { "\($0.event.rawValue) \($0.member)" }
+                found += watch.check(cluster, settings, at: now).map { "\($0.event.rawValue) \($0.member)" }
                 now = now + Self.patience / 3
             }
         }
@@ -54,11 +54,11 @@ import Testing
     }
 
     @Test func `what passes quickly is not told`() {
-        var watch = ClusterWatch()
-        _ = watch.look(at: Self.cluster(), ClusterSettings(), at: .start)
+        var watch = ClusterEventMonitor()
+        _ = watch.check(Self.cluster(), ClusterSettings(), at: .start)
         let broken = Self.cluster { $0.change("gamma") { $0.state = .stopped } }
-        #expect(watch.look(at: broken, ClusterSettings(), at: .start + .seconds(1)).isEmpty)
-        #expect(watch.look(at: Self.cluster(), ClusterSettings(), at: .start + Self.patience * 2).isEmpty)
+        #expect(watch.check(broken, ClusterSettings(), at: .start + .seconds(1)).isEmpty)
+        #expect(watch.check(Self.cluster(), ClusterSettings(), at: .start + Self.patience * 2).isEmpty)
     }
 
     @Test func `a leader that nobody could replace`() {
@@ -75,11 +75,11 @@ import Testing
 
     /// What is told of each outcome at the leader, which lasts for a while.
     private func told(of outcomes: [WriteReport.Outcome], _ settings: ClusterSettings = ClusterSettings()) -> [String] {
-        var (watch, now) = (ClusterWatch(), Moment.start)
+        var (watch, now) = (ClusterEventMonitor(), Moment.start)
         var found: [String] = []
         for outcome in outcomes {
             for _ in 0..<5 {
-                found += watch.look(at: WriteReport(outcome, at: .noon), of: "alpha", settings, at: now).map(\.text)
+                found += watch.check(WriteReport(outcome, at: .noon), of: "alpha", settings, at: now).map(\.text)
                 now = now + Self.patience / 3
             }
         }
@@ -92,7 +92,7 @@ import Testing
         #expect(
             told(of: [.written, .unconfirmed, .unconfirmed, .written])
                 == [blocked, "writes on alpha get through again"])
-        #expect(told(of: [.unconfirmed, .unasked("no password"), .written]).count == 2, "not knowing changes nothing")
+        #expect(told(of: [.unconfirmed, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
         #expect(
             told(of: [.readOnly("default_transaction_read_only")])
                 == ["writes on alpha don't get through: default_transaction_read_only is on"])
@@ -103,17 +103,17 @@ import Testing
 
     @Test func `writes that are blocked for a moment are not told, nor what a former leader saw`() {
         let settings = ClusterSettings()
-        var watch = ClusterWatch()
+        var watch = ClusterEventMonitor()
         func look(_ outcome: WriteReport.Outcome, _ at: Moment) -> [Notice.Event] {
-            watch.look(at: WriteReport(outcome, at: .noon), of: "alpha", settings, at: at).map(\.event)
+            watch.check(WriteReport(outcome, at: .noon), of: "alpha", settings, at: at).map(\.event)
         }
-        _ = watch.look(at: Self.cluster(), settings, at: .start)
+        _ = watch.check(Self.cluster(), settings, at: .start)
         #expect(look(.unconfirmed, .start).isEmpty)
         #expect(look(.written, .start + Self.patience).isEmpty)
-        #expect(look(.silent(""), .start + Self.patience).isEmpty)
-        #expect(look(.silent(""), .start + Self.patience * 2) == [.writesBlocked])
-        _ = watch.look(at: Self.cluster(led), settings, at: .start + Self.patience * 3)
-        _ = watch.look(at: Self.cluster(), settings, at: .start + Self.patience * 4)
+        #expect(look(.timedOut(""), .start + Self.patience).isEmpty)
+        #expect(look(.timedOut(""), .start + Self.patience * 2) == [.writesBlocked])
+        _ = watch.check(Self.cluster(led), settings, at: .start + Self.patience * 3)
+        _ = watch.check(Self.cluster(), settings, at: .start + Self.patience * 4)
         #expect(look(.written, .start + Self.patience * 5).isEmpty)
     }
 

@@ -16,56 +16,56 @@ import Testing
     /// Both standbys have promised for `span`, and a heartbeat has carried the version of the list.
     private func exposed(_ list: TakeoverList = TakeoverList(sync), span: Duration = .seconds(2)) -> WriteAllowance {
         var allowance = WriteAllowance(list.key)
-        allowance.wrote(list, .written(KeyVersion(5)), answered: .start)
-        for name in list.standbys { allowance.promised(by: name, for: span, sent: .start) }
-        #expect(allowance.carried(at: .start, by: "alpha") != nil)
+        allowance.recordWrite(list, .written(KeyVersion(5)), receivedAt: .start)
+        for name in list.standbys { allowance.recordPromise(by: name, for: span, sent: .start) }
+        #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") != nil)
         return allowance
     }
 
     @Test(arguments: [TakeoverList(sync), TakeoverList(of: "alpha", ["beta", "gamma"], after: .seconds(15))])
     func `a refusal during a promise suspends writes at once`(_ list: TakeoverList) {
         var allowance = exposed(list)
-        #expect(allowance.step(at: after(510), "alpha") == .goOn)
-        let isRevoked = allowance.refused(by: "beta", sent: after(500), at: after(510))
-        #expect(isRevoked && allowance.step(at: after(510), "alpha") == .hold)
+        #expect(allowance.step(at: after(510), "alpha") == .allowWrites)
+        let isRevoked = allowance.recordRefusal(by: "beta", sent: after(500), at: after(510))
+        #expect(isRevoked && allowance.step(at: after(510), "alpha") == .suspend)
         // This response was sent before the pause.
-        allowance.promised(by: "gamma", for: .seconds(2), sent: after(1))
-        #expect(allowance.step(at: after(520), "alpha") == .hold)
-        allowance.wrote(list, .written(KeyVersion(6)), answered: after(530))
-        #expect(allowance.step(at: after(530), "alpha") == .goOn)
+        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(1))
+        #expect(allowance.step(at: after(520), "alpha") == .suspend)
+        allowance.recordWrite(list, .written(KeyVersion(6)), receivedAt: after(530))
+        #expect(allowance.step(at: after(530), "alpha") == .allowWrites)
     }
 
     @Test func `a fresh quorum outweighs a member that keeps refusing`() {
         var allowance = exposed()
-        allowance.promised(by: "gamma", for: .seconds(2), sent: after(500))
-        let first = allowance.refused(by: "beta", sent: after(500), at: after(510))
-        let second = allowance.refused(by: "beta", sent: after(1000), at: after(1010))
+        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(500))
+        let first = allowance.recordRefusal(by: "beta", sent: after(500), at: after(510))
+        let second = allowance.recordRefusal(by: "beta", sent: after(1000), at: after(1010))
         #expect(first && !second)
-        #expect(allowance.end(of: "alpha") == after(2500))
+        #expect(allowance.writeDeadline(for: "alpha") == after(2500))
     }
 
     @Test func `a late refusal does not revoke a newer promise`() {
         var allowance = exposed()
-        allowance.promised(by: "beta", for: .seconds(2), sent: after(1000))
-        let isRevoked = allowance.refused(by: "beta", sent: after(500), at: after(1010))
-        #expect(!isRevoked && allowance.end(of: "alpha") == after(3000))
+        allowance.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
+        let isRevoked = allowance.recordRefusal(by: "beta", sent: after(500), at: after(1010))
+        #expect(!isRevoked && allowance.writeDeadline(for: "alpha") == after(3000))
     }
 
     @Test func `the fencer follows the silence that the standbys have promised`() {
         #expect(exposed().earliestTakeover(from: "alpha") == after(2000))
         let patient = exposed(span: .seconds(15))
         #expect(patient.earliestTakeover(from: "alpha") == after(14_700))
-        #expect(patient.end(of: "alpha") == after(2000))
+        #expect(patient.writeDeadline(for: "alpha") == after(2000))
     }
 
     @Test func `a standby keeps its promise after the silence is lowered`() {
         var settings = ClusterSettings()
         (settings.synchronousMode, settings.sealedFailoverSilence) = (.quorum, .seconds(15))
-        var silence = LeaderSilence()
-        silence.hear("alpha", on: KeyVersion(5), at: .start, settings)
+        var silence = LeaderFailureDetector()
+        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: .start, settings)
         settings.sealedFailoverSilence = nil
-        silence.hear("alpha", on: KeyVersion(5), at: after(500), settings)
-        silence.learn(isServerAlive: false, at: after(2000))
+        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: after(500), settings)
+        silence.recordProbe(isServerAlive: false, at: after(2000))
         #expect(!silence.maySeal(on: TakeoverList(Self.sync), at: after(14_000)))
         #expect(silence.maySeal(on: TakeoverList(Self.sync), at: after(15_000)))
     }
@@ -74,7 +74,7 @@ import Testing
         LiveCluster.synchronous(mode, standbys).with { live in
             for index in live.cluster.members.indices where live.cluster.members[index].name == "alpha" {
                 var member = live.cluster.members[index]
-                member.sealing?.unanswered = unanswered
+                member.sealing?.unresponsiveMembers = unanswered
                 live.cluster.members[index] = Member(name: member.name, stored: member.json.text())
             }
         }
@@ -84,8 +84,8 @@ import Testing
         let live = cluster(.on, ["beta"], unanswered: ["beta"])
         #expect(live.cluster.reportedSealingObstacle(live.settings) == .heartbeatsFail(["beta"]))
         #expect(live.cluster.sealingObstacle(live.settings) == nil)
-        let forecast = live.forecast(.dies("alpha"))
-        #expect(try #require(forecast.longestPause) >= live.settings.ttl)
+        let forecast = live.forecast(.failure("alpha"))
+        #expect(try #require(forecast.maximumDowntime) >= live.settings.ttl)
         #expect(forecast.remarks.contains { $0.contains("heartbeats") })
     }
 

@@ -27,19 +27,19 @@ import Testing
         _ job: Job, _ name: String
     ) {
         #expect(job.name == name)
-        #expect(Refusal.alreadyInProgress(job).text == "\(name) already in progress")
+        #expect(OperatorRequestRefusal.alreadyInProgress(job).text == "\(name) already in progress")
     }
 
     @Test
     func `only what could destroy something is stopped without a checkpoint (HA-140, HA-141, HA-142, HA-143, HA-144)`()
     {
         for mode in [Demotion.offline, .graceful(.switchover()), .toStandbyCluster] { #expect(mode.stopMode == .fast) }
-        for mode in [Demotion.immediate, .immediateWithoutKey] { #expect(mode.stopMode == .immediate) }
+        for mode in [Demotion.immediate, .immediateWithoutLock] { #expect(mode.stopMode == .immediate) }
     }
 
     @Test func `a replica without a cluster is left running, everything else is stopped (HA-031)`() {
         #expect(
-            Shutdown.Ending.leftRunning(.neverJoined).text
+            Shutdown.Outcome.leftRunning(.neverJoined).text
                 == "PostgreSQL is left running: this member never joined the cluster")
     }
 }
@@ -48,8 +48,8 @@ import Testing
     /// Turn after turn without an answer: the key is kept and renewed until half a ttl has passed, and then the server is
     /// ended before the key goes.
     @Test func `a frozen primary keeps its word, and gives way after half a ttl`() {
-        var memory = Memory()
-        memory.look(at: .primary)
+        var memory = RuleMemory()
+        memory.update(with: .primary)
         for second in stride(from: 0, through: 14, by: 2) {
             let now = Observation.primary.server(.unresponsive("no answer")).with {
                 $0.now = .start + .seconds(second)
@@ -57,7 +57,7 @@ import Testing
             }
             let seen = Transcript.of(now, memory)
             #expect(seen.path.first == "keeping-the-leader-key/renew")
-            #expect(seen.end == .settles(.serverDoesNotAnswer("no answer")), "second \(second)")
+            #expect(seen.end == .settles(.serverUnresponsive("no answer")), "second \(second)")
             memory = seen.turn.memory
         }
         let late = Observation.primary.server(.unresponsive("no answer")).with { $0.now = .start + .seconds(15) }
@@ -68,8 +68,8 @@ import Testing
     }
 
     @Test func `one answer in between begins the count anew`() {
-        var memory = Memory()
-        memory.look(at: .primary)
+        var memory = RuleMemory()
+        memory.update(with: .primary)
         for second in 0..<60 {
             let answers = second % 10 == 0
             let now = (answers ? Observation.primary : .primary.server(.unresponsive("no answer"))).with {

@@ -10,7 +10,7 @@ import Testing
     /// Seconds since the beginning; `-`: no limit, `never`: no primary may be made.
     private struct Life {
         var lease = LeaderLease()
-        var question: LeaderLease.Question?
+        var question: LeaderLease.Request?
         var rows: [String] = []
 
         private static func text(_ limit: LeaderLease.Limit) -> String {
@@ -22,26 +22,26 @@ import Testing
             change(&self, .start + .seconds(second))
             let claim = if case .held(let end) = lease.claim { "\((end - .start).wholeSeconds)" } else { "none" }
             rows.append(
-                "\(second) \(event): claim \(claim), tasks \(Self.text(lease.limitForTasks)), "
+                "\(second) \(event): claim \(claim), tasks \(Self.text(lease.limitForJobs)), "
                     + "guards \(lease.deadline.map(Self.text) ?? "as before")")
         }
 
-        mutating func answered(_ answer: LeaderKeyAnswer) {
-            if let question { _ = lease.learn(answer, of: question, ttl: .seconds(30)) }
+        mutating func answered(_ answer: LeaderLockResponse) {
+            if let question { _ = lease.record(answer, for: question, ttl: .seconds(30)) }
         }
     }
 
     @Test func `a leader that loses the store and stops`() {
         var life = Life()
-        life.row(0, "asks for the free key") { $0.question = $0.lease.race(by: .healthy, at: $1, me: "alpha") }
+        life.row(0, "asks for the free key") { $0.question = $0.lease.beginRace(basedOn: .healthy, at: $1, me: "alpha") }
         life.row(2, "has it") { life, _ in life.answered(.held(for: .seconds(30))) }
-        life.row(10, "asks again") { $0.question = $0.lease.askForKey(at: $1, me: "alpha") }
+        life.row(10, "asks again") { $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha") }
         life.row(12, "it is confirmed") { life, _ in life.answered(.held(for: .seconds(30))) }
-        life.row(20, "asks again") { $0.question = $0.lease.askForKey(at: $1, me: "alpha") }
+        life.row(20, "asks again") { $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha") }
         life.row(25, "no answer") { life, _ in life.answered(.unknown(.noAnswer)) }
         life.row(36, "gives up") { life, _ in life.lease.giveUp() }
-        life.row(37, "still a primary") { life, _ in life.lease.look(at: .primary()) }
-        life.row(38, "has stopped") { life, _ in life.lease.look(at: .stopped) }
+        life.row(37, "still a primary") { life, _ in life.lease.observe(.primary()) }
+        life.row(38, "has stopped") { life, _ in life.lease.observe(.stopped) }
         #expect(
             life.rows == [
                 "0 asks for the free key: claim none, tasks never, guards as before",
@@ -61,15 +61,15 @@ import Testing
         var alone = Cluster.healthy
         alone.members = [.primary("alpha")]
         life.row(0, "has the key") {
-            $0.question = $0.lease.askForKey(at: $1, me: "alpha")
+            $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha")
             $0.answered(.held(for: .seconds(30)))
         }
-        life.row(1, "is alone") { life, _ in life.lease.look(at: alone, me: "alpha") }
-        life.row(2, "another one joins") { life, _ in life.lease.look(at: .healthy, me: "alpha") }
-        life.row(2, "and is away") { life, _ in life.lease.look(at: alone, me: "alpha") }
+        life.row(1, "is alone") { life, _ in life.lease.observe(alone, me: "alpha") }
+        life.row(2, "another one joins") { life, _ in life.lease.observe(.healthy, me: "alpha") }
+        life.row(2, "and is away") { life, _ in life.lease.observe(alone, me: "alpha") }
         life.row(3, "maintenance mode") { life, _ in life.lease.isPaused = true }
         life.row(4, "loses the key") {
-            $0.question = $0.lease.askForKey(at: $1, me: "alpha")
+            $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha")
             $0.answered(.lostTo("beta"))
         }
         life.row(5, "maintenance mode ends") { life, _ in life.lease.isPaused = false }
@@ -87,18 +87,18 @@ import Testing
 
     @Test func `a new agent leaves an earlier one's primary guarded until it leads or nothing writes`() {
         var follower = Life()
-        follower.row(0, "sees another leader") { life, _ in life.lease.look(at: .healthy, me: "beta") }
-        follower.row(0, "finds a primary") { life, _ in life.lease.look(at: .primary()) }
-        follower.row(0, "stops it") { life, _ in life.lease.begins(.demote(.immediate)) }
-        follower.row(1, "it has stopped") { life, _ in life.lease.look(at: .stopped) }
+        follower.row(0, "sees another leader") { life, _ in life.lease.observe(.healthy, me: "beta") }
+        follower.row(0, "finds a primary") { life, _ in life.lease.observe(.primary()) }
+        follower.row(0, "stops it") { life, _ in life.lease.recordJobStart(.demote(.immediate)) }
+        follower.row(1, "it has stopped") { life, _ in life.lease.observe(.stopped) }
         var leader = Life()
-        leader.row(0, "finds a primary") { life, _ in life.lease.look(at: .primary()) }
+        leader.row(0, "finds a primary") { life, _ in life.lease.observe(.primary()) }
         leader.row(1, "leads") {
-            $0.question = $0.lease.askForKey(at: $1, me: "alpha")
+            $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha")
             $0.answered(.held(for: .seconds(30)))
         }
         var spared = Life()
-        spared.row(0, "finds a primary") { life, _ in life.lease.look(at: .primary()) }
+        spared.row(0, "finds a primary") { life, _ in life.lease.observe(.primary()) }
         spared.row(1, "maintenance mode") { life, _ in life.lease.isPaused = true }
         #expect(
             follower.rows + leader.rows + spared.rows == [
@@ -116,14 +116,14 @@ import Testing
     @Test func `a standby is ended by nobody until it is to be promoted`() {
         var life = Life()
         life.row(0, "leads as a standby") {
-            $0.lease.look(at: .standby())
-            $0.question = $0.lease.askForKey(at: $1, me: "alpha")
+            $0.lease.observe(.standby())
+            $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha")
             $0.answered(.held(for: .seconds(30)))
         }
-        life.row(1, "is to be promoted") { life, _ in life.lease.begins(.promote) }
-        life.row(2, "that has ended") { life, _ in life.lease.ends(.promote) }
-        life.row(3, "is a primary") { life, _ in life.lease.look(at: .primary()) }
-        life.row(40, "was a standby all the time") { life, _ in life.lease.look(at: .standby()) }
+        life.row(1, "is to be promoted") { life, _ in life.lease.recordJobStart(.promote) }
+        life.row(2, "that has ended") { life, _ in life.lease.recordJobEnd(.promote) }
+        life.row(3, "is a primary") { life, _ in life.lease.observe(.primary()) }
+        life.row(40, "was a standby all the time") { life, _ in life.lease.observe(.standby()) }
         #expect(
             life.rows == [
                 "0 leads as a standby: claim 30, tasks 30, guards -",
@@ -139,24 +139,24 @@ import Testing
         var life = Life()
         let back = Job.start(.standby(.nobody))
         life.row(0, "leads") {
-            $0.question = $0.lease.askForKey(at: $1, me: "alpha")
+            $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha")
             $0.answered(.held(for: .seconds(30)))
-            $0.lease.look(at: .primary())
+            $0.lease.observe(.primary())
         }
-        life.row(25, "stops") { life, _ in life.lease.begins(.demote(.offline)) }
+        life.row(25, "stops") { life, _ in life.lease.recordJobStart(.demote(.offline)) }
         life.row(27, "has stopped") { life, _ in
-            life.lease.ends(.demote(.offline))
-            life.lease.look(at: .stopped, mayWrite: false)
+            life.lease.recordJobEnd(.demote(.offline))
+            life.lease.observe(.stopped, mayWrite: false)
         }
-        life.row(28, "is started") { life, _ in life.lease.begins(back) }
-        life.row(31, "has much to recover") { life, _ in life.lease.look(at: .starting) }
-        #expect(life.lease.alarm == .unlimited, "the machine would be reset")
-        life.row(90, "nobody waits any longer") { life, _ in life.lease.ends(back) }
-        life.row(91, "has still much to recover") { life, _ in life.lease.look(at: .starting) }
-        life.row(95, "is a standby") { life, _ in life.lease.look(at: .standby()) }
+        life.row(28, "is started") { life, _ in life.lease.recordJobStart(back) }
+        life.row(31, "has much to recover") { life, _ in life.lease.observe(.starting) }
+        #expect(life.lease.watchdogDeadline == .unlimited, "the machine would be reset")
+        life.row(90, "nobody waits any longer") { life, _ in life.lease.recordJobEnd(back) }
+        life.row(91, "has still much to recover") { life, _ in life.lease.observe(.starting) }
+        life.row(95, "is a standby") { life, _ in life.lease.observe(.standby()) }
         life.row(96, "has stopped, and is to be a primary again") { life, _ in
-            life.lease.look(at: .stopped)
-            life.lease.begins(.start(.primary))
+            life.lease.observe(.stopped)
+            life.lease.recordJobStart(.start(.primary))
         }
         #expect(
             life.rows == [
@@ -174,67 +174,67 @@ import Testing
 
     @Test func `a lease that ran out while it did not count ends no primary when it counts again`() {
         var life = Life()
-        life.question = life.lease.askForKey(at: .start, me: "alpha")
+        life.question = life.lease.beginLockRequest(at: .start, me: "alpha")
         life.answered(.held(for: .seconds(30)))
-        life.lease.look(at: .primary())
+        life.lease.observe(.primary())
         life.lease.isPaused = true
         let paused = life.lease
         life.lease.isPaused = false
-        #expect(life.lease.news(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
+        #expect(life.lease.deadlineUpdate(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
         // After an outage of the store: the agent has one turn to renew the key.
         let late = Moment.start + .seconds(100)
-        #expect(life.lease.news(since: paused, at: late) == .until(late + .seconds(10)))
+        #expect(life.lease.deadlineUpdate(since: paused, at: late) == .until(late + .seconds(10)))
         let resumed = life.lease
-        life.lease.look(at: .healthy, me: "alpha")
-        #expect(life.lease.news(since: resumed, at: late + .seconds(1)) == nil, "that turn is not cut short")
-        life.question = life.lease.askForKey(at: late + .seconds(2), me: "alpha")
+        life.lease.observe(.healthy, me: "alpha")
+        #expect(life.lease.deadlineUpdate(since: resumed, at: late + .seconds(1)) == nil, "that turn is not cut short")
+        life.question = life.lease.beginLockRequest(at: late + .seconds(2), me: "alpha")
         life.answered(.held(for: .seconds(30)))
-        #expect(life.lease.news(since: resumed, at: late + .seconds(3)) == .until(late + .seconds(32)))
+        #expect(life.lease.deadlineUpdate(since: resumed, at: late + .seconds(3)) == .until(late + .seconds(32)))
         // What would make a primary gets no time.
         var standby = resumed
-        standby.look(at: .standby())
+        standby.observe(.standby())
         let harmless = standby
-        standby.begins(.promote)
-        #expect(standby.news(since: harmless, at: late) == .until(.start + .seconds(30)))
+        standby.recordJobStart(.promote)
+        #expect(standby.deadlineUpdate(since: harmless, at: late) == .until(.start + .seconds(30)))
     }
 
     @Test func `an earlier agent's deadline for a standby stays until the store has answered`() {
         var lease = LeaderLease()
-        lease.look(at: .standby())
+        lease.observe(.standby())
         #expect(lease.deadline == nil)
-        lease.look(at: .healthy, me: "beta")
-        lease.look(at: .standby())
+        lease.observe(.healthy, me: "beta")
+        lease.observe(.standby())
         #expect(lease.deadline == .unlimited)
     }
 
     @Test func `an answer from before the key was given up is worth nothing`() throws {
         var lease = LeaderLease()
-        let earlyAsked = lease.askForKey(at: .start, me: "alpha")
+        let earlyAsked = lease.beginLockRequest(at: .start, me: "alpha")
         let early = try #require(earlyAsked)
-        lease.release()
-        #expect(lease.askForKey(at: .start, me: "alpha") == nil, "nobody asks for a key that is being given away")
-        #expect(lease.learn(.held(for: .seconds(30)), of: early, ttl: .seconds(30)) == nil)
+        lease.beginRelease()
+        #expect(lease.beginLockRequest(at: .start, me: "alpha") == nil, "nobody asks for a key that is being given away")
+        #expect(lease.record(.held(for: .seconds(30)), for: early, ttl: .seconds(30)) == nil)
         #expect(lease.claim == .none)
-        lease.released(.written(nil))
-        #expect(lease.askForKey(at: .start, me: "alpha") != nil)
+        lease.endRelease(.written(nil))
+        #expect(lease.beginLockRequest(at: .start, me: "alpha") != nil)
     }
 
     @Test func `a lease that the store has shortened is over earlier, also without an answer`() throws {
         var lease = LeaderLease()
-        let longAsked = lease.askForKey(at: .start, me: "alpha")
+        let longAsked = lease.beginLockRequest(at: .start, me: "alpha")
         let long = try #require(longAsked)
-        _ = lease.learn(.held(for: .seconds(60)), of: long, ttl: .seconds(60))
-        let shortAsked = lease.askForKey(at: .start + .seconds(10), me: "alpha")
+        _ = lease.record(.held(for: .seconds(60)), for: long, ttl: .seconds(60))
+        let shortAsked = lease.beginLockRequest(at: .start + .seconds(10), me: "alpha")
         let short = try #require(shortAsked)
-        _ = lease.learn(.unknown(.noAnswer), of: short, ttl: .seconds(20))
+        _ = lease.record(.unknown(.noAnswer), for: short, ttl: .seconds(20))
         #expect(lease.claim == .held(until: .start + .seconds(30)))
     }
 
     @Test func `what the store grants counts, and never more than the others count with`() throws {
         var lease = LeaderLease()
-        func ask(_ second: Int, _ answer: LeaderKeyAnswer) throws {
-            let asked = lease.askForKey(at: .start + .seconds(second), me: "alpha")
-            _ = lease.learn(answer, of: try #require(asked), ttl: .seconds(30))
+        func ask(_ second: Int, _ answer: LeaderLockResponse) throws {
+            let asked = lease.beginLockRequest(at: .start + .seconds(second), me: "alpha")
+            _ = lease.record(answer, for: try #require(asked), ttl: .seconds(30))
         }
         try ask(0, .held(for: .seconds(12)))
         #expect(lease.claim == .held(until: .start + .seconds(12)))
@@ -248,25 +248,25 @@ import Testing
 
     @Test func `whoever was promised that nobody takes the key can rely on it`() throws {
         var lease = LeaderLease()
-        lease.promise(FailsafePromise(leader: "beta", until: .start + .seconds(30)))
-        #expect(lease.askForKey(at: .start + .seconds(29), me: "alpha") == nil)
+        lease.recordPromise(FailsafePromise(leader: "beta", until: .start + .seconds(30)))
+        #expect(lease.beginLockRequest(at: .start + .seconds(29), me: "alpha") == nil)
         #expect(lease.promisedLeader(at: .start + .seconds(29), me: "alpha") == "beta")
-        #expect(lease.race(by: .healthy, at: .start + .seconds(30), me: "alpha") != nil)
-        #expect(lease.isAsking && lease.race != nil)
+        #expect(lease.beginRace(basedOn: .healthy, at: .start + .seconds(30), me: "alpha") != nil)
+        #expect(lease.hasPendingRequest && lease.race != nil)
     }
 
     @Test func `a cluster that is being created needs no lease, a promotion in maintenance mode none once it was told`()
     {
         var lease = LeaderLease()
-        lease.begins(.bootstrap)
-        #expect(lease.limitForTasks == .unlimited)
-        lease.begins(.promote)
-        #expect(lease.limitForTasks != .unlimited)
+        lease.recordJobStart(.bootstrap)
+        #expect(lease.limitForJobs == .unlimited)
+        lease.recordJobStart(.promote)
+        #expect(lease.limitForJobs != .unlimited)
         lease.isPaused = true
-        #expect(lease.limitForTasks != .unlimited)
-        lease.promotionIsTold()
-        #expect(lease.limitForTasks == .unlimited)
-        lease.taskIsCalledOff()
-        #expect(lease.limitForTasks != .unlimited)
+        #expect(lease.limitForJobs != .unlimited)
+        lease.recordPromotionRequest()
+        #expect(lease.limitForJobs == .unlimited)
+        lease.recordJobCancellation()
+        #expect(lease.limitForJobs != .unlimited)
     }
 }

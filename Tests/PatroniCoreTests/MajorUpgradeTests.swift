@@ -12,9 +12,9 @@ import Testing
     private static let new = SystemIdentifier("7000000000000000002")
 
     private static func plan(_ step: MajorUpgrade.Step) -> MajorUpgrade {
-        var plan = MajorUpgrade(UpgradeQuestion(version: 17)).begun(by: "pg1")
+        var plan = MajorUpgrade(UpgradeRequest(version: 17)).begun(by: "pg1")
         if let old, let new, [.open, .analyze, .done].contains(step) { plan = plan.opened(new, insteadOf: old) }
-        return plan.at(step)
+        return plan.advanced(to: step)
     }
 
     struct Row: Sendable, CustomTestStringConvertible {
@@ -22,12 +22,12 @@ import Testing
         /// Of a member with the old database that leads; of one that doesn't; the same with the new database.
         var oldLeads, oldFollows, newLeads, newFollows: MajorUpgrade.Task
         /// What an agent does with a converted database that it finds after it was killed at this step.
-        var leftover: MajorUpgrade.Leftover
+        var leftover: MajorUpgrade.LeftoverAction
         var testDescription: String { step.rawValue }
 
         init(
             _ step: MajorUpgrade.Step, _ oldLeads: MajorUpgrade.Task, _ oldFollows: MajorUpgrade.Task,
-            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task, _ leftover: MajorUpgrade.Leftover
+            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task, _ leftover: MajorUpgrade.LeftoverAction
         ) {
             (self.step, self.oldLeads, self.oldFollows) = (step, oldLeads, oldFollows)
             (self.newLeads, self.newFollows, self.leftover) = (newLeads, newFollows, leftover)
@@ -38,9 +38,9 @@ import Testing
         Row(.prepare, .convert, .nothing, .convert, .nothing, .remove),
         Row(.stop, .convert, .nothing, .convert, .nothing, .remove),
         Row(.convert, .convert, .nothing, .convert, .nothing, .remove),
-        Row(.open, .copyAnew, .copyAnew, .analyze, .nothing, .open),
-        Row(.analyze, .copyAnew, .copyAnew, .analyze, .nothing, .open),
-        Row(.done, .copyAnew, .copyAnew, .nothing, .nothing, .open),
+        Row(.open, .reinitialize, .reinitialize, .analyze, .nothing, .open),
+        Row(.analyze, .reinitialize, .reinitialize, .analyze, .nothing, .open),
+        Row(.done, .reinitialize, .reinitialize, .nothing, .nothing, .open),
         Row(.failed, .nothing, .nothing, .nothing, .nothing, .remove),
         Row(.cancelled, .nothing, .nothing, .nothing, .nothing, .remove),
     ]
@@ -48,11 +48,11 @@ import Testing
     @Test(arguments: table) func `each step tells each member what to do, however often it is asked`(_ row: Row) throws
     {
         let plan = Self.plan(row.step)
-        #expect(plan.task(own: Self.old, leads: true) == row.oldLeads)
-        #expect(plan.task(own: Self.old, leads: false) == row.oldFollows)
-        #expect(plan.task(own: Self.new, leads: true) == row.newLeads)
-        #expect(plan.task(own: Self.new, leads: false) == row.newFollows)
-        #expect(MajorUpgrade.fate(of: try #require(Self.new), by: plan) == row.leftover)
+        #expect(plan.task(own: Self.old, isLeader: true) == row.oldLeads)
+        #expect(plan.task(own: Self.old, isLeader: false) == row.oldFollows)
+        #expect(plan.task(own: Self.new, isLeader: true) == row.newLeads)
+        #expect(plan.task(own: Self.new, isLeader: false) == row.newFollows)
+        #expect(MajorUpgrade.leftoverAction(for: try #require(Self.new), by: plan) == row.leftover)
     }
 
     @Test func `the table has every step`() {
@@ -64,7 +64,7 @@ import Testing
     ) {
         var plan = Self.plan(step)
         plan.problem = "it's \"quoted\""
-        (plan.programs, plan.oldTimeline, plan.advice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
+        (plan.binDirectory, plan.oldTimeline, plan.advice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
         #expect(MajorUpgrade(stored: plan.json.text()) == plan)
     }
 
@@ -72,13 +72,13 @@ import Testing
     func `other texts are no plan`(_ text: String) { #expect(MajorUpgrade(stored: text) == nil) }
 
     @Test func `who is interrupted again and again gives up, and the old version stays`() {
-        var plan = MajorUpgrade(UpgradeQuestion(version: 17))
+        var plan = MajorUpgrade(UpgradeRequest(version: 17))
         for _ in 0..<MajorUpgrade.maximumAttempts {
             plan = plan.begun(by: "pg1")
-            #expect(plan.isWanted)
+            #expect(plan.needsConversion)
         }
         plan = plan.begun(by: "pg2")
-        #expect(plan.step == .failed && !plan.isWanted && !plan.isOpen)
+        #expect(plan.step == .failed && !plan.needsConversion && !plan.isOpen)
     }
 
     @Test func `from the decision on the new database is the cluster's`() {
@@ -97,7 +97,7 @@ import Testing
         var cluster = Scene.healthy.cluster
         cluster.upgrade = Self.plan(.done)
         cluster.upgrade?.oldTimeline = Timeline(3)
-        var copy = SecondCopy()
+        var copy = UpgradedReplicaTracker()
         for index in 1...2 { cluster.members[index].replayedPosition = LSN(.max) }
         #expect(copy.replicas(in: cluster).isEmpty, "these member keys are from before the upgrade")
         (cluster.members[0].timeline, cluster.members[0].position) = (Timeline(4), LSN(500))
@@ -124,12 +124,12 @@ import Testing
         facts.cluster.leader = nil
         let headline = Assessment(facts).headline
         #expect(headline.level == .bad && headline.items.contains { $0.hasSuffix("could not rename the directory") })
-        #expect(facts.cluster.upgrade?.at(.analyze).problem == nil)
+        #expect(facts.cluster.upgrade?.advanced(to: .analyze).problem == nil)
     }
 
     @Test func `members tell each other what they have found`() {
-        var report = UpgradeReport([UpgradeFinding(.fine, "a"), UpgradeFinding(.notice, "b")])
-        (report.oldVersion, report.programs, report.pause, report.receivers) = (15, "/bin", .seconds(7), ["x"])
+        var report = UpgradeReport([UpgradeFinding(.ok, "a"), UpgradeFinding(.notice, "b")])
+        (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.receivers) = (15, "/bin", .seconds(7), ["x"])
         #expect(UpgradeReport(json: .object(report.json)) == report && report.isPossible)
         let newer = UpgradeReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
         #expect(newer?.isPossible == false)

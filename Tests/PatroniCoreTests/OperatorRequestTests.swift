@@ -10,10 +10,10 @@ import Testing
 @Suite("Operators' requests") struct OperatorRequestTests {
     static func answer(
         _ request: OperatorRequest, _ now: Observation = .standby, _ role: MemberRole = .replica, pending: Bool = false
-    ) -> OperatorAnswer {
-        var memory = Memory()
-        memory.announced(role)
-        return request.answer(now, memory, isRestartPending: pending)
+    ) -> OperatorRequestOutcome {
+        var memory = RuleMemory()
+        memory.recordRole(role)
+        return request.evaluate(now, memory, isRestartPending: pending)
     }
 
     static func refusal(
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test func `a replica is reinitialised from a replica marked for it, or from the leader`() {
-        let from = { (source: CloneSource) in OperatorAnswer.begin(.reinitialize(from: source), cancelling: nil) }
+        let from = { (source: CloneSource) in OperatorRequestOutcome.begin(.reinitialize(from: source), cancelling: nil) }
         #expect(Self.answer(Self.reinitialize) == from(.leader("alpha")))
         let spared = Observation.standby.cluster { $0.change("gamma") { $0 = $0.tagged("clonefrom") } }
         #expect(Self.answer(Self.reinitialize, spared) == from(.replica("gamma")))
@@ -94,9 +94,9 @@ import Testing
 
     @Test func `a scheduled restart waits, runs once, and is dropped when it is too late`() {
         let start = WallTime.noon + .seconds(-1000)
-        func due(_ seconds: Int, _ now: Observation = .primary) -> ScheduledRestart.Due {
+        func due(_ seconds: Int, _ now: Observation = .primary) -> ScheduledRestart.DueState {
             let time = ScheduledTime(.noon + .seconds(seconds))
-            return ScheduledRestart(at: time, request: RestartRequest(), postmasterStart: start).due(now)
+            return ScheduledRestart(at: time, request: RestartRequest(), postmasterStart: start).dueState(now)
         }
         #expect(due(1) == .later)
         #expect(due(0) == .now)

@@ -25,7 +25,7 @@ import Testing
         var steps: [String] = []
         for event in events {
             steps.append(word(promotion.next()))
-            promotion.learn(event)
+            promotion.record(event)
         }
         return steps + [word(promotion.next())]
     }
@@ -37,7 +37,7 @@ import Testing
     @Test func `guards, script, store, sync key, names, and PostgreSQL last`() {
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.quorum, Self.voters)),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
                 .syncWritten(.written(KeyVersion("8")), isOurs: false), .namesSet, .timelineClaimed(Self.claim),
                 .promoted)
                 == [
@@ -46,7 +46,7 @@ import Testing
                 ])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.off)), .namesNotSet("busy"),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesNotSet("busy"),
                 .timelineClaimed(Self.claim), .promoted)
                 == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "promote", "finished"])
     }
@@ -56,7 +56,7 @@ import Testing
         var terms = Self.terms(mode)
         terms.isStrict = isStrict
         let steps = path(
-            .guardsArmed, .scriptEnded, .nobodyHasLed(terms), .syncWritten(.written(KeyVersion("8")), isOurs: false),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(terms), .syncWritten(.written(KeyVersion("8")), isOurs: false),
             .namesNotSet("busy"), .paused)
         #expect(
             steps.suffix(3)
@@ -64,27 +64,27 @@ import Testing
     }
 
     @Test func `whatever stands against it gives the key away`() {
-        #expect(path(.guardsMissing("no fencer"), .keyReleased) == ["armGuards", "releaseKey", "finished"])
+        #expect(path(.guardsMissing("no fencer"), .lockReleased) == ["armGuards", "releaseKey", "finished"])
         #expect(
-            path(.guardsArmed, .scriptFailed("exit 1"), .keyReleased)
+            path(.guardsArmed, .scriptFailed("exit 1"), .lockReleased)
                 == ["armGuards", "runScript", "releaseKey", "finished"])
         #expect(
-            path(.guardsArmed, .scriptEnded, .somebodyHasLed("timeline 3"), .keyReleased)
+            path(.guardsArmed, .scriptEnded, .interveningLeader("timeline 3"), .lockReleased)
                 == ["armGuards", "runScript", "askStore", "releaseKey", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.on, Self.voters)),
-                .syncWritten(.conflict, isOurs: false), .keyReleased)
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.on, Self.voters)),
+                .syncWritten(.conflict, isOurs: false), .lockReleased)
                 == ["armGuards", "runScript", "askStore", "writeSync", "releaseKey", "finished"])
     }
 
     @Test func `what the store does not answer is asked again in the next turn, with the key`() {
         #expect(
-            path(.guardsArmed, .scriptEnded, .storeSilent(.noAnswer), .paused)
+            path(.guardsArmed, .scriptEnded, .dcsUnreachable(.noAnswer), .paused)
                 == ["armGuards", "runScript", "askStore", "pause", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.off)), .namesSet, .timelineNotClaimed("silent"),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesSet, .timelineNotClaimed("silent"),
                 .paused) == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "pause", "finished"])
     }
 
@@ -111,27 +111,27 @@ import Testing
 
     @Test func `a history whose last numbers were left out says which timeline is the current one`() {
         var history = TimelineHistory(historyFile: "1\t0/3000000\tno recovery target specified")
-        history.reach(Timeline(2))
+        history.fillGap(upTo: Timeline(2))
         #expect(history.rows.count == 1)
-        history.reach(Timeline(4))
+        history.fillGap(upTo: Timeline(4))
         #expect(history.current == Timeline(4))
         #expect(history.rows.map(\.timeline) == [Timeline(1), Timeline(3)])
     }
 
     @Test func `a promotion that was told and hangs ends with a stopped server, and only then without the key`() {
         let begin: [Promotion.Event] = [
-            .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.off)), .namesSet, .timelineClaimed(Self.claim),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesSet, .timelineClaimed(Self.claim),
         ]
         func rest(_ events: Promotion.Event...) -> [String] {
             var promotion = Promotion()
-            for event in begin { promotion.learn(event) }
+            for event in begin { promotion.record(event) }
             return events.map { event in
-                promotion.learn(event)
+                promotion.record(event)
                 return word(promotion.next())
             }
         }
         #expect(
-            rest(.promotionFailed("slow", wasTold: true), .serverStopped, .keyReleased) == [
+            rest(.promotionFailed("slow", wasTold: true), .serverStopped, .lockReleased) == [
                 "stopServer", "releaseKey", "finished",
             ])
         #expect(rest(.promotionFailed("slow", wasTold: true), .serverNotStopped("disk")) == ["stopServer", "finished"])
@@ -140,11 +140,11 @@ import Testing
 
     @Test func `everything that makes a primary is refused when the lease is over`() {
         var promotion = Promotion()
-        for event in [Promotion.Event.guardsArmed, .scriptEnded] { promotion.learn(event) }
+        for event in [Promotion.Event.guardsArmed, .scriptEnded] { promotion.record(event) }
         #expect(promotion.next().needsLease)
-        promotion.learn(.refused("the leader key was lost"))
+        promotion.record(.refused("the leader key was lost"))
         #expect(promotion.next() == .finished(.failed("the leader key was lost")))
-        promotion.learn(.promoted)
+        promotion.record(.promoted)
         #expect(promotion.next() == .finished(.failed("the leader key was lost")), "too late")
     }
 
@@ -152,11 +152,11 @@ import Testing
         var record = PromotionRecord(at: .start, .noon)
         var promotion = Promotion()
         for event: Promotion.Event in [
-            .guardsArmed, .scriptEnded, .nobodyHasLed(Self.terms(.quorum, Self.voters)),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
             .syncWritten(.written(KeyVersion("8")), isOurs: false), .namesSet, .timelineClaimed(Self.claim), .promoted,
         ] {
-            record.note(.init(promotion.next(), event, began: .start, took: .milliseconds(3)))
-            promotion.learn(event)
+            record.append(.init(promotion.next(), event, began: .start, took: .milliseconds(3)))
+            promotion.record(event)
         }
         #expect(record.replay() == nil)
         let line = try FlightEntry(at: .noon, member: "beta", event: .promotion(record)).line()

@@ -11,20 +11,20 @@ import Testing
     private func judge(
         _ readiness: inout SlotReadiness, ours: UInt32?, there: UInt32 = 100, here: UInt32 = 110
     ) -> [String] {
-        readiness.judge(
-            ours: ours.map { TransactionID($0) }, there: ["l": TransactionID(there)], here: ["l": TransactionID(here)])
+        readiness.verify(
+            ownHorizon: ours.map { TransactionID($0) }, primary: ["l": TransactionID(there)], local: ["l": TransactionID(here)])
     }
 
     @Test func `it is safe once our slot on the primary holds back what it needs, and nothing went before`() {
         var readiness = SlotReadiness()
-        #expect(readiness.doubtful(["l"]) == ["l"])
+        #expect(readiness.unverified(["l"]) == ["l"])
         // No feedback has arrived yet.
         #expect(judge(&readiness, ours: nil) == [])
         #expect(judge(&readiness, ours: 105) == ["l"])
-        #expect(readiness.doubtful(["l"]) == [])
+        #expect(readiness.unverified(["l"]) == [])
         #expect(judge(&readiness, ours: 106) == [])
         readiness.forget(["l"])
-        #expect(readiness.doubtful(["l"]) == ["l"])
+        #expect(readiness.unverified(["l"]) == ["l"])
     }
 
     @Test func `rows that the primary may have removed already, or may remove now, leave doubts`() {
@@ -56,7 +56,7 @@ import Testing
             member("y", behind: "x"),
         ]
         func speaker(_ name: String) -> MemberName? {
-            cluster.member(MemberName(name)).map { cluster.nextToLeader(from: $0.name, tags: $0.tags) }
+            cluster.member(MemberName(name)).map { cluster.cascadeRoot(from: $0.name, tags: $0.tags) }
         }
         #expect(speaker("b") == "b" && speaker("c") == "b")
         // A circle has no end, and the search has one.

@@ -28,8 +28,8 @@ import Testing
     private func wanted(
         on me: MemberName, _ cluster: Cluster, tags: JSONObject = [:], isLeader: Bool = false,
         settings: ClusterSettings = ClusterSettings()
-    ) -> WantedSlots {
-        WantedSlots.on(me, tags: Tags(tags), isLeader: isLeader, cluster: cluster, settings: settings)
+    ) -> DesiredSlots {
+        DesiredSlots.compute(for: me, tags: Tags(tags), isLeader: isLeader, cluster: cluster, settings: settings)
     }
 
     @Test func `the leader keeps a slot for every other member`() {
@@ -41,7 +41,7 @@ import Testing
     @Test func `a replica keeps slots too, standing where the leader's stand`() {
         let slots = wanted(on: "b", cluster([member("a"), member("b"), member("c")], slots: ["c": LSN(77)]))
         #expect(slots.physical.keys.sorted() == ["a", "c"])
-        #expect(slots.physical["c"] == WantedSlot(position: LSN(77), isExpectedActive: false))
+        #expect(slots.physical["c"] == DesiredSlot(position: LSN(77), isExpectedActive: false))
     }
 
     @Test func `without retention a replica serves only those who replicate from it`() {
@@ -92,7 +92,7 @@ import Testing
         let slots = wanted(on: "a", all, isLeader: true)
         #expect(slots.physical.keys.sorted() == ["b", "mine"])
         #expect(slots.logical == ["l": LogicalSlot(database: "d", plugin: "p")])
-        #expect(slots.complaints == ["Invalid permanent replication slot name 'Bad'"])
+        #expect(slots.warnings == ["Invalid permanent replication slot name 'Bad'"])
         #expect(wanted(on: "a", all, tags: ["nofailover": true], isLeader: true).physical["mine"] == nil)
     }
 
@@ -110,10 +110,10 @@ import Testing
             default: break
             }
         }
-        func slots(_ name: MemberName, _ more: JSONObject = [:]) -> WantedSlots {
+        func slots(_ name: MemberName, _ more: JSONObject = [:]) -> DesiredSlots {
             var tags = all.member(name)?.tags ?? Tags()
             for pair in more.pairs { tags.values[pair.key] = pair.value }
-            return .on(name, tags: tags, isLeader: name == "a", cluster: all, settings: ClusterSettings())
+            return .compute(for: name, tags: tags, isLeader: name == "a", cluster: all, settings: ClusterSettings())
         }
         #expect(slots("a").logical["l"]?.position == LSN(7))
         #expect(slots("b").logical.isEmpty && slots("c").logical.isEmpty && slots("d").logical.isEmpty)
@@ -129,23 +129,23 @@ import Testing
 
     @Test func `members that share a slot name are reported`() {
         let slots = wanted(on: "a", cluster([member("a"), member("b-1"), member("b.1")]), isLeader: true)
-        #expect(slots.complaints == ["Following cluster members share a replication slot name: b-1, b.1 map to b_1"])
+        #expect(slots.warnings == ["Following cluster members share a replication slot name: b-1, b.1 map to b_1"])
     }
 
     @Test func `use_slots false means none`() {
         var settings = ClusterSettings()
         settings.useSlots = false
-        #expect(wanted(on: "a", cluster([member("b")]), isLeader: true, settings: settings) == WantedSlots())
+        #expect(wanted(on: "a", cluster([member("b")]), isLeader: true, settings: settings) == DesiredSlots())
     }
 }
 
 @Suite struct SlotPlanTests {
     private func plan(
-        _ wanted: [String: WantedSlot], _ existing: [ExistingSlot], logical: [String: LogicalSlot] = [:],
+        _ wanted: [String: DesiredSlot], _ existing: [ExistingSlot], logical: [String: LogicalSlot] = [:],
         ignore: JSON = [],
         isPaused: Bool = false, mayClean: Bool = true, isPrimary: Bool = false
     ) -> [SlotAction] {
-        var slots = WantedSlots()
+        var slots = DesiredSlots()
         slots.physical = wanted
         slots.logical = logical
         var cluster = Cluster()
@@ -158,7 +158,7 @@ import Testing
     private static let slot = LogicalSlot(database: "d", plugin: "p", position: LSN(50))
     private static func existing(_ confirmed: UInt64, plugin: String = "p", isLost: Bool = false) -> ExistingSlot {
         ExistingSlot(
-            name: "l", kind: .logical(database: "d", plugin: plugin), restart: LSN(1), confirmed: LSN(confirmed),
+            name: "l", kind: .logical(database: "d", plugin: plugin), restartLSN: LSN(1), confirmedLSN: LSN(confirmed),
             isLost: isLost)
     }
 
@@ -179,21 +179,21 @@ import Testing
             plan([:], [Self.existing(40, plugin: "other")], logical: wanted, isPrimary: true)
                 == [.drop("l", because: .wrongKind), .createLogical("l", Self.slot)])
         #expect(
-            plan([:], [ExistingSlot(name: "l", restart: LSN(1))], logical: wanted)
+            plan([:], [ExistingSlot(name: "l", restartLSN: LSN(1))], logical: wanted)
                 == [.drop("l", because: .wrongKind)])
         #expect(plan([:], [Self.existing(40, isLost: true)], logical: wanted) == [.drop("l", because: .lost)])
     }
 
     @Test func `a standby copies what the primary has and it has not`() {
-        var wanted = WantedSlots()
+        var wanted = DesiredSlots()
         wanted.logical = ["l": Self.slot, "new": LogicalSlot(database: "d", plugin: "p")]
         #expect(SlotPlan.missing(wanted, existing: []) == ["l"])
         #expect(SlotPlan.missing(wanted, existing: [Self.existing(1)]) == [])
     }
 
     @Test func `missing slots are created, unknown ones dropped`() {
-        #expect(plan(["b": WantedSlot()], []) == [.create("b")])
-        #expect(plan([:], [ExistingSlot(name: "x", restart: LSN(1))]) == [.drop("x", because: .unknown)])
+        #expect(plan(["b": DesiredSlot()], []) == [.create("b")])
+        #expect(plan([:], [ExistingSlot(name: "x", restartLSN: LSN(1))]) == [.drop("x", because: .unknown)])
     }
 
     @Test func `nothing unknown is dropped while it is used, ignored, paused, or a permanent logical slot`() {
@@ -206,25 +206,25 @@ import Testing
     }
 
     @Test func `a slot that nobody uses here follows its consumer`() {
-        let slot = ExistingSlot(name: "b", restart: LSN(10))
-        let wish = WantedSlot(position: LSN(20), isExpectedActive: false)
+        let slot = ExistingSlot(name: "b", restartLSN: LSN(10))
+        let wish = DesiredSlot(position: LSN(20), isExpectedActive: false)
         #expect(plan(["b": wish], [slot]) == [.advance("b", to: LSN(20))])
-        #expect(plan(["b": WantedSlot(position: LSN(5), isExpectedActive: false)], [slot]) == [])
-        #expect(plan(["b": WantedSlot(position: LSN(20), isExpectedActive: true)], [slot]) == [])
+        #expect(plan(["b": DesiredSlot(position: LSN(5), isExpectedActive: false)], [slot]) == [])
+        #expect(plan(["b": DesiredSlot(position: LSN(20), isExpectedActive: true)], [slot]) == [])
     }
 
     @Test func `a useless slot is made anew`() {
-        let lost = ExistingSlot(name: "b", restart: nil, isLost: true)
-        #expect(plan(["b": WantedSlot()], [lost]) == [.drop("b", because: .lost), .create("b")])
-        let unreserved = ExistingSlot(name: "b", restart: nil)
-        #expect(plan(["b": WantedSlot()], [unreserved]) == [.drop("b", because: .noPosition), .create("b")])
-        let logical = ExistingSlot(name: "b", kind: .logical(database: "d", plugin: "p"), restart: LSN(1))
-        #expect(plan(["b": WantedSlot()], [logical]) == [.drop("b", because: .wrongKind), .create("b")])
+        let lost = ExistingSlot(name: "b", restartLSN: nil, isLost: true)
+        #expect(plan(["b": DesiredSlot()], [lost]) == [.drop("b", because: .lost), .create("b")])
+        let unreserved = ExistingSlot(name: "b", restartLSN: nil)
+        #expect(plan(["b": DesiredSlot()], [unreserved]) == [.drop("b", because: .noPosition), .create("b")])
+        let logical = ExistingSlot(name: "b", kind: .logical(database: "d", plugin: "p"), restartLSN: LSN(1))
+        #expect(plan(["b": DesiredSlot()], [logical]) == [.drop("b", because: .wrongKind), .create("b")])
     }
 
     @Test func `a slot that holds back vacuum for nobody is made anew, once there is a leader`() {
-        let slot = ExistingSlot(name: "b", restart: LSN(1), hasTransactionHorizon: true)
-        let wish = WantedSlot(position: LSN(9), isExpectedActive: false)
+        let slot = ExistingSlot(name: "b", restartLSN: LSN(1), hasTransactionHorizon: true)
+        let wish = DesiredSlot(position: LSN(9), isExpectedActive: false)
         #expect(plan(["b": wish], [slot]) == [.drop("b", because: .horizon), .create("b")])
         #expect(plan(["b": wish], [slot], mayClean: false) == [])
     }

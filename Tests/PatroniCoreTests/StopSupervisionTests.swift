@@ -8,7 +8,7 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Stop supervision") struct StopSupervisionTests {
-    typealias Look = StopSupervision.Look
+    typealias Look = StopSupervision.ProcessSnapshot
     typealias Sender = StopSupervision.Sender
 
     static func supervision(
@@ -47,7 +47,7 @@ import Testing
         let found = Self.steps(&stop, seconds: 0...6) { second in
             Look(control: .inProduction, senders: second < 6 ? [Self.stuck, Self.quiet] : [Self.quiet])
         }
-        #expect(found == [5: .endSenders([7])])
+        #expect(found == [5: .terminateSenders([7])])
     }
 
     @Test func `one that moves is let go on`() {
@@ -56,8 +56,8 @@ import Testing
             Look(control: .inProduction, senders: [Sender(pid: 7, position: LSN(UInt64(second))), Self.quiet])
         }
         // The other one has nothing more to send; it is not behind anybody, so it gets three times as long.
-        #expect(found.values.contains(.endSenders([7])) == false)
-        #expect(found.keys.min() == 15 && found[15] == .endSenders([8]))
+        #expect(found.values.contains(.terminateSenders([7])) == false)
+        #expect(found.keys.min() == 15 && found[15] == .terminateSenders([8]))
     }
 
     @Test func `when nobody is behind all of them are ended, later`() {
@@ -65,7 +65,7 @@ import Testing
         let found = Self.steps(&stop, seconds: 0...15) { _ in
             Look(control: .inProduction, senders: [Self.quiet, Sender(pid: 9, position: nil)])
         }
-        #expect(found[5] == .endSenders([9]), "of this one nothing is known")
+        #expect(found[5] == .terminateSenders([9]), "of this one nothing is known")
         #expect(found.filter { $0.value.ends(8) }.keys.sorted() == [15])
     }
 
@@ -82,7 +82,7 @@ import Testing
         let found = Self.steps(&stop, seconds: 0...97) { second in
             Look(control: second < 90 ? .shuttingDown : .shutDown, senders: [Self.quiet])
         }
-        #expect(found == [95: .endSenders([8]), 96: .endSenders([8]), 97: .endSenders([8])])
+        #expect(found == [95: .terminateSenders([8]), 96: .terminateSenders([8]), 97: .terminateSenders([8])])
     }
 
     @Test func `clients that ignore a fast stop are waited for no longer than a ttl`() {
@@ -90,8 +90,8 @@ import Testing
         let found = Self.steps(&stop, seconds: 0...30) { _ in Look(control: .inProduction, clients: 1) }
         #expect(
             found == [
-                20: .stopImmediately(.clients), 25: .kill(.disobeyed), 26: .kill(.disobeyed),
-                27: .kill(.disobeyed), 28: .kill(.disobeyed), 29: .kill(.disobeyed), 30: .kill(.disobeyed),
+                20: .stopImmediately(.clients), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
+                27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored), 30: .kill(.immediateStopIgnored),
             ])
     }
 
@@ -102,7 +102,7 @@ import Testing
         }
         var stop = Self.supervision(change: sync)
         let found = Self.steps(&stop, seconds: 0...6) { _ in Look(control: .shuttingDown) }
-        #expect(found == [3: .stopImmediately(.limit), 6: .kill(.limit)])
+        #expect(found == [3: .stopImmediately(.stopTimeout), 6: .kill(.stopTimeout)])
         var standby = Self.supervision(isPrimary: false, change: sync)
         #expect(Self.steps(&standby, seconds: 0...9) { _ in Look(control: .shuttingDown) }.isEmpty)
         var asynchronous = Self.supervision() { $0.primaryStopTimeout = .seconds(3) }
@@ -147,12 +147,12 @@ import Testing
 
     @Test func `an immediate stop has five seconds`() {
         var stop = Self.supervision(.immediate)
-        #expect(Self.steps(&stop, seconds: 0...5) { _ in Look(control: .inProduction) } == [5: .kill(.disobeyed)])
+        #expect(Self.steps(&stop, seconds: 0...5) { _ in Look(control: .inProduction) } == [5: .kill(.immediateStopIgnored)])
     }
 }
 
 extension StopSupervision.Step {
     fileprivate func ends(_ pid: Int32) -> Bool {
-        if case .endSenders(let pids) = self { pids.contains(pid) } else { false }
+        if case .terminateSenders(let pids) = self { pids.contains(pid) } else { false }
     }
 }

@@ -15,12 +15,12 @@ import Testing
     ]
 
     private func change(until: WallTime? = nil) -> UnconfirmedChange {
-        UnconfirmedChange(from: old, to: new, until: until ?? noon)
+        UnconfirmedChange(from: old, to: new, deadline: until ?? noon)
     }
 
     @Test func `it is remembered value by value and read back from the store`() throws {
         let names = ["ttl", "postgresql.parameters.work_mem", "postgresql.parameters.a.b", "slots.x.type"]
-        #expect(change().parts.map(\.name) == names)
+        #expect(change().settingChanges.map(\.name) == names)
         let stored = try #require(try JSON.parse(JSON.object(change().added(to: new)).text()).object)
         #expect(UnconfirmedChange(in: stored) == change())
         #expect(UnconfirmedChange.confirmed(in: stored) == new)
@@ -56,20 +56,20 @@ import Testing
     @Test func `a null and an empty table are values`() {
         let before: JSONObject = ["a": .null, "b": [:]]
         let after: JSONObject = ["a": 1, "b": ["c": 1], "d": .null]
-        let change = UnconfirmedChange(from: before, to: after, until: noon)
+        let change = UnconfirmedChange(from: before, to: after, deadline: noon)
         #expect(UnconfirmedChange(in: change.added(to: after))?.undo(in: after).values == before)
     }
 
     @Test func `the leader goes back in time, the others later, for nobody may be able to lead`() {
         let stored = change().added(to: new)
         func step(_ seconds: Int, leads: Bool) -> UnconfirmedChange.Step {
-            UnconfirmedChange.step(stored, at: noon + .seconds(seconds), leads: leads, loopWait: .seconds(10))
+            UnconfirmedChange.step(stored, at: noon + .seconds(seconds), isLeader: leads, loopWait: .seconds(10))
         }
         #expect(step(-7, leads: true) == .wait(.seconds(7)))
         #expect(step(0, leads: true) == .undo(change().undo(in: stored)))
         #expect(step(0, leads: false) == .wait(.seconds(25)))
         #expect(step(25, leads: false) == .undo(change().undo(in: stored)))
-        #expect(UnconfirmedChange.step(new, at: noon, leads: true, loopWait: .seconds(10)) == .nothing)
+        #expect(UnconfirmedChange.step(new, at: noon, isLeader: true, loopWait: .seconds(10)) == .nothing)
     }
 
     // MARK: races
@@ -89,7 +89,7 @@ import Testing
             case .leader, .standby:
                 guard
                     case .undo(let undoing) = UnconfirmedChange.step(
-                        values, at: time, leads: self == .leader, loopWait: .seconds(10))
+                        values, at: time, isLeader: self == .leader, loopWait: .seconds(10))
                 else { return nil }
                 return undoing.values
             case .confirming: return UnconfirmedChange(in: values).map { _ in UnconfirmedChange.confirmed(in: values) }

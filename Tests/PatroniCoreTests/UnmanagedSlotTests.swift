@@ -10,7 +10,7 @@ import Testing
     private struct Rounds {
         var slots = UnmanagedSlots()
         var server = UnmanagedSlots.Server(postmaster: 1, version: 150_000, isFollower: false)
-        var wanted = WantedSlots()
+        var wanted = DesiredSlots()
         var now = Moment(nanoseconds: 0)
 
         @discardableResult
@@ -22,7 +22,7 @@ import Testing
 
     private static func logical(_ name: String, at position: UInt64 = 1, isActive: Bool = false) -> ExistingSlot {
         ExistingSlot(
-            name: name, kind: .logical(database: "d", plugin: "p"), isActive: isActive, confirmed: LSN(position))
+            name: name, kind: .logical(database: "d", plugin: "p"), isActive: isActive, confirmedLSN: LSN(position))
     }
 
     private let capture = Self.logical("capture")
@@ -59,7 +59,7 @@ import Testing
         var rounds = Rounds()
         rounds.wanted.logical["capture"] = LogicalSlot(database: "d", plugin: "p")
         #expect(rounds.review(capture) == .init())
-        rounds.wanted = WantedSlots()
+        rounds.wanted = DesiredSlots()
         let notice = rounds.review(capture)
         #expect(notice.due.isEmpty && notice.warnings.count == 1)
         #expect(rounds.review(capture).due == ["capture"])

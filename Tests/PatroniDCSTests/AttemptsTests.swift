@@ -10,15 +10,15 @@ import Testing
 
 @Suite struct AttemptsTests {
     private func at(_ seconds: Double) -> Moment { Moment(nanoseconds: Int64(seconds * 1e9)) }
-    private func failure(_ text: String) -> StoreFailure { StoreFailure(.unreachable, text) }
+    private func failure(_ text: String) -> DCSError { DCSError(.unreachable, text) }
 
     /// What is done next, as text.
     private func step(
-        _ attempts: inout Attempts<String>, _ seconds: Double, isCancelled: Bool = false
+        _ attempts: inout RetrySchedule<String>, _ seconds: Double, isCancelled: Bool = false
     ) -> String {
         switch attempts.next(at: at(seconds), isCancelled: isCancelled) {
         case .findServers(let end): "find until \(end.nanoseconds / 1_000_000)"
-        case .ask(let server, let end): "\(server) until \(end.nanoseconds / 1_000_000)"
+        case .send(let server, let end): "\(server) until \(end.nanoseconds / 1_000_000)"
         case .wait(let pause, let least):
             "wait \(pause.inNanoseconds / 1_000_000), at least \(least.inNanoseconds / 1_000_000)"
         case .giveUp(let failure): "give up: \(failure?.explanation ?? "no time")"
@@ -26,28 +26,28 @@ import Testing
     }
 
     @Test func `every server is asked once, then all of them wait`() {
-        var attempts = Attempts<String>(tries: [1], by: at(10))
+        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
         #expect(step(&attempts, 0) == "find until 5000")
-        attempts.begin(["a", "b"], at: at(0))
+        attempts.beginRound(["a", "b"], at: at(0))
         #expect(step(&attempts, 0) == "a until 5000")
-        attempts.note(.notDone(failure("a is gone")))
+        attempts.record(.notApplied(failure("a is gone")))
         #expect(step(&attempts, 1) == "b until 6000")
-        attempts.note(.notDone(failure("b is gone")))
+        attempts.record(.notApplied(failure("b is gone")))
         #expect(step(&attempts, 2) == "wait 100, at least 0")
         #expect(attempts.failedRounds == 1)
         #expect(step(&attempts, 2.1) == "find until 6050")
-        attempts.begin(["b"], at: at(2.1))
+        attempts.beginRound(["b"], at: at(2.1))
         #expect(step(&attempts, 2.1).hasPrefix("b"))
-        attempts.note(.notDone(failure("b is gone")))
+        attempts.record(.notApplied(failure("b is gone")))
         #expect(step(&attempts, 3) == "wait 200, at least 0")
-        #expect(!attempts.mayHaveHappened)
+        #expect(!attempts.mightHaveBeenApplied)
     }
 
     @Test func `a server that hangs costs its share of the time only`() {
         func share(_ tries: [Int], _ servers: Int, _ seconds: Double) -> Double {
-            var attempts = Attempts<Int>(tries: tries, by: at(seconds))
-            attempts.begin(Array(0..<servers), at: at(0))
-            guard case .ask(_, let end) = attempts.next(at: at(0)) else { return -1 }
+            var attempts = RetrySchedule<Int>(attemptsPerServer: tries, by: at(seconds))
+            attempts.beginRound(Array(0..<servers), at: at(0))
+            guard case .send(_, let end) = attempts.next(at: at(0)) else { return -1 }
             return Double(end.nanoseconds) / 1e9
         }
         // etcd's servers, and Kubernetes'.
@@ -60,41 +60,41 @@ import Testing
     }
 
     @Test func `a lost answer is remembered, and a refusal ends everything`() {
-        var attempts = Attempts<String>(tries: [1], by: at(10))
-        attempts.begin(["a", "b", "c"], at: at(0))
+        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
+        attempts.beginRound(["a", "b", "c"], at: at(0))
         _ = step(&attempts, 0)
-        attempts.note(.unknown(failure("a is silent")))
-        #expect(attempts.mayHaveHappened)
+        attempts.record(.unknown(failure("a is silent")))
+        #expect(attempts.mightHaveBeenApplied)
         _ = step(&attempts, 1)
-        attempts.note(.refused(failure("b wants a password")))
+        attempts.record(.refused(failure("b wants a password")))
         #expect(step(&attempts, 1) == "give up: b wants a password")
-        #expect(attempts.mayHaveHappened)
+        #expect(attempts.mightHaveBeenApplied)
     }
 
     @Test func `the most telling failure is reported`() {
-        var attempts = Attempts<String>(tries: [1], by: at(2))
-        attempts.begin(["a", "b"], at: at(0))
+        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(2))
+        attempts.beginRound(["a", "b"], at: at(0))
         _ = step(&attempts, 0)
-        attempts.note(.notDone(failure("a refuses connections")))
+        attempts.record(.notApplied(failure("a refuses connections")))
         #expect(step(&attempts, 1.8) == "b until 2000")
-        attempts.note(.unknown(failure("b did not answer in time")))
+        attempts.record(.unknown(failure("b did not answer in time")))
         // The round is over all the same: its servers are doubted.
         #expect(step(&attempts, 2).hasPrefix("wait"))
         #expect(step(&attempts, 2) == "give up: a refuses connections")
     }
 
     @Test func `nobody is asked without time, or for a caller who has gone`() {
-        var late = Attempts<String>(tries: [1], by: at(1))
+        var late = RetrySchedule<String>(attemptsPerServer: [1], by: at(1))
         #expect(step(&late, 1) == "give up: no time")
-        var cancelled = Attempts<String>(tries: [1], by: at(9))
-        cancelled.begin(["a"], at: at(0))
+        var cancelled = RetrySchedule<String>(attemptsPerServer: [1], by: at(9))
+        cancelled.beginRound(["a"], at: at(0))
         #expect(step(&cancelled, 0, isCancelled: true) == "give up: no time")
     }
 
     @Test func `where no server is known, the search is repeated`() {
-        var attempts = Attempts<String>(tries: [1], by: at(9))
+        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(9))
         _ = step(&attempts, 0)
-        attempts.note(.notDone(failure("no record names a server")))
+        attempts.record(.notApplied(failure("no record names a server")))
         #expect(step(&attempts, 1) == "wait 100, at least 0")
         #expect(step(&attempts, 1.1).hasPrefix("find"))
         #expect(step(&attempts, 9) == "give up: no record names a server")
@@ -102,10 +102,10 @@ import Testing
 
     @Test func `a busy server gets the rest that it asks for, but never the last tries before the deadline`() {
         func wait(_ asked: Int?, left: Double) -> String {
-            var attempts = Attempts<String>(tries: [1], by: at(10))
-            attempts.begin(["a"], at: at(0))
+            var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
+            attempts.beginRound(["a"], at: at(0))
             _ = step(&attempts, 0)
-            attempts.note(.notDone(failure("busy"), after: asked.map { .seconds($0) }))
+            attempts.record(.notApplied(failure("busy"), after: asked.map { .seconds($0) }))
             return step(&attempts, 10 - left)
         }
         #expect(wait(nil, left: 10) == "wait 100, at least 0")
@@ -115,9 +115,9 @@ import Testing
     }
 
     @Test func `waits grow, and longer where nothing is urgent`() {
-        func pauses(isUrgent: Bool) -> [Duration] { (1...7).map { .pause(after: $0, isUrgent: isUrgent) } }
+        func pauses(isUrgent: Bool) -> [Duration] { (1...7).map { .backoff(after: $0, isUrgent: isUrgent) } }
         #expect(pauses(isUrgent: true) == [100, 200, 400, 800, 1000, 1000, 1000].map { .milliseconds($0) })
         #expect(pauses(isUrgent: false) == [100, 200, 400, 800, 1600, 3200, 4000].map { .milliseconds($0) })
-        #expect(Duration.pause(after: 100_000, upTo: .seconds(30)) == .seconds(30))
+        #expect(Duration.backoff(after: 100_000, upTo: .seconds(30)) == .seconds(30))
     }
 }

@@ -11,7 +11,7 @@ import Testing
 
 /// One agent that is its own server.
 final class ConsulAgent: Sendable {
-    static let program = Machine.findProgram("consul")
+    static let program = SystemInfo.findExecutable("consul")
     /// The agent that tests share when they do it no harm.
     static let shared = Task { try await ConsulAgent() }
 

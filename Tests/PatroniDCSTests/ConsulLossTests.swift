@@ -83,17 +83,17 @@ import Testing
             scope: "a", name: "a", restAPI: RestAPISettings(listen: local, connectAddress: local),
             postgres: PostgresSettings(
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
-            store: .consul(agent.settings))
+            dcs: .consul(agent.settings))
         let time = SystemTime()
         // It is a server: those stay by default.
-        #expect(await StoreProbe.leavesWhenStopped(configuration, time: time, by: time.now + .seconds(60)) == false)
+        #expect(await DCSProbe.leavesWhenStopped(configuration, time: time, by: time.now + .seconds(60)) == false)
     }
 }
 
 extension WriteOutcome {
-    fileprivate var failure: StoreFailure? { if case .unknown(let failure) = self { failure } else { nil } }
+    fileprivate var failure: DCSError? { if case .unknown(let failure) = self { failure } else { nil } }
 }
 
-extension LeaderKeyOutcome {
-    fileprivate var failure: StoreFailure? { if case .unknown(let failure) = self { failure } else { nil } }
+extension LeaderLockOutcome {
+    fileprivate var failure: DCSError? { if case .unknown(let failure) = self { failure } else { nil } }
 }

@@ -70,8 +70,8 @@ import Testing
 
     @Test func `the shortest ttl is read from the refusal`() {
         let text = "Invalid Session TTL '5000000000', must be between [1m10s=24h0m0s]"
-        #expect(ConsulServer.leastValidity(in: text) == .seconds(70))
-        #expect(ConsulServer.leastValidity(in: "rpc error") == nil)
+        #expect(ConsulServer.minimumSessionTTL(in: text) == .seconds(70))
+        #expect(ConsulServer.minimumSessionTTL(in: "rpc error") == nil)
         #expect(GoDuration.parse("500ms") == .milliseconds(500))
         #expect(GoDuration.parse("15.0s") == .seconds(15))
         #expect(GoDuration.parse("soon") == nil)
@@ -109,7 +109,7 @@ import Testing
         #expect(try await isSoon { $0?["Tags"] == ["blue", "primary", "master"] })
 
         settings.serviceTags = ["green"]
-        #expect(await StoreFactory.renewLogin(of: store, .consul(settings), by: bench.soon()) == nil)
+        #expect(await DCSFactory.reloadCredentials(of: store, .consul(settings), by: bench.soon()) == nil)
         #expect(try await isSoon { $0?["Tags"] == ["green", "primary", "master"] })
         await publish("primary", "stopped")
         #expect(try await isSoon { $0 == nil })
@@ -134,7 +134,7 @@ import Testing
         #expect(failure.explanation.contains("consul.token"))
         var settings = agent.settings
         settings.token = "5fa2e4b8-0000-4000-8000-000000000001"
-        #expect(await StoreFactory.renewLogin(of: store, .consul(settings), by: bench.soon()) == nil)
+        #expect(await DCSFactory.reloadCredentials(of: store, .consul(settings), by: bench.soon()) == nil)
         #expect(await store.acquireLeader(by: bench.soon()).outcome == .held)
         await store.close()
     }

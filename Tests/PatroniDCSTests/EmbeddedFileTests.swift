@@ -25,7 +25,7 @@ enum Etcd3SettingsForTests {
         if case .embedded(let settings) = bench.settings { settings.path.string } else { "" }
     }
 
-    private func file(_ bench: StoreBench, _ path: String) async throws -> any ConfigurationStore {
+    private func file(_ bench: StoreBench, _ path: String) async throws -> any DCSClient {
         try await bench.store("a", .embedded(EmbeddedStoreSettings(path: FilePath(path))))
     }
 
@@ -45,18 +45,18 @@ enum Etcd3SettingsForTests {
         for round in 0..<10 {
             let bench = try await StoreBench(.embedded)
             let place = path(bench) + ".\(round)"
-            let failures = try await withThrowingTaskGroup(of: StoreFailure?.self) { group in
+            let failures = try await withThrowingTaskGroup(of: DCSError?.self) { group in
                 for number in 0..<6 {
                     group.addTask {
-                        let settings = StoreSettings.embedded(EmbeddedStoreSettings(path: FilePath(place)))
+                        let settings = DCSSettings.embedded(EmbeddedStoreSettings(path: FilePath(place)))
                         let store = try await bench.store(MemberName("m\(number)"), settings)
-                        do throws(StoreFailure) {
+                        do throws(DCSError) {
                             _ = try await store.readCluster(by: bench.soon())
                             return nil
                         } catch { return error }
                     }
                 }
-                var found: [StoreFailure] = []
+                var found: [DCSError] = []
                 for try await failure in group { if let failure { found.append(failure) } }
                 return found
             }
@@ -67,7 +67,7 @@ enum Etcd3SettingsForTests {
     @Test func aMissingDirectoryIsNamed() async throws {
         let bench = try await StoreBench(.embedded)
         let a = try await file(bench, path(bench) + ".d/none/store.db")
-        let failure = await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.soon()) }
+        let failure = await #expect(throws: DCSError.self) { _ = try await a.readCluster(by: bench.soon()) }
         #expect(failure?.kind == .unreachable)
         #expect(failure?.explanation.contains("none/store.db") == true)
         #expect(failure?.explanation.contains("No such file or directory") == true)
@@ -80,7 +80,7 @@ enum Etcd3SettingsForTests {
         _ = text.withCString { write(descriptor, $0, strlen($0)) }
         close(descriptor)
         let a = try await bench.store("a")
-        let failure = await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.soon()) }
+        let failure = await #expect(throws: DCSError.self) { _ = try await a.readCluster(by: bench.soon()) }
         #expect(failure?.explanation.contains("is not an SQLite database") == true)
         #expect(try FileReading.text(FilePath(path(bench))) == text)
         await a.close()
@@ -89,7 +89,7 @@ enum Etcd3SettingsForTests {
     @Test func aDirectoryInItsPlaceIsSaid() async throws {
         let bench = try await StoreBench(.embedded)
         let a = try await file(bench, "/tmp")
-        let failure = await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.soon()) }
+        let failure = await #expect(throws: DCSError.self) { _ = try await a.readCluster(by: bench.soon()) }
         #expect(failure?.explanation.contains("/tmp") == true)
         await a.close()
     }
@@ -146,7 +146,7 @@ enum Etcd3SettingsForTests {
         await a.close()
         try LastBoot.execute(path(bench), "PRAGMA user_version = 99")
         let b = try await bench.store("b")
-        let failure = await #expect(throws: StoreFailure.self) { _ = try await b.readCluster(by: bench.soon()) }
+        let failure = await #expect(throws: DCSError.self) { _ = try await b.readCluster(by: bench.soon()) }
         #expect(failure?.explanation.contains("newer version") == true)
         await b.close()
     }

@@ -16,7 +16,7 @@ import Testing
     private func ask(
         _ bench: StoreBench, _ method: HTTPRequest.Method, _ key: String, _ fields: String = ""
     ) async throws -> JSON {
-        guard case .etcd(let settings) = bench.settings else { throw StoreFailure(.protocolViolation, "not etcd") }
+        guard case .etcd(let settings) = bench.settings else { throw DCSError(.protocolViolation, "not etcd") }
         let url = "http://\(settings.endpoints[0])/v2/keys/service/\(bench.scope)/\(key)?\(fields)"
         return try JSON.parse(try await HTTPTransport().send(HTTPRequest(method, url), by: bench.soon()).body)
     }

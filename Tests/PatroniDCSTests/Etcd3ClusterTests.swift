@@ -70,7 +70,7 @@ import Testing
         _ = try await b.readCluster(by: bench.soon())
         let news = NewsReader(b)
         servers.end(0, SIGKILL)
-        await #expect(throws: StoreFailure.self) {
+        await #expect(throws: DCSError.self) {
             // The first read after the break may still be answered from the copy.
             for _ in 0..<200 {
                 _ = try await b.readCluster(by: bench.soon(0.5))
@@ -93,7 +93,7 @@ import Testing
         let (a, b) = (try await bench.store("a"), try await bench.store("b"))
         _ = try await b.readCluster(by: bench.soon())
         let news = try await bench.listen(to: b, and: a)
-        let backend = try #require((b as? PathStore)?.backend as? LeasedKeys)
+        let backend = try #require((b as? PathDCS)?.backend as? LeasedKeys)
         // As if the connection had been away for long: the copy stays at its revision while history moves on.
         await backend.stopWatching()
         for number in 0..<5 {
@@ -103,7 +103,7 @@ import Testing
         let revision = try #require(EtcdHeader(answer["header"])?.revision)
         try await servers.call("kv/compaction", ["revision": .string(String(revision))])
         await backend.startWatch()
-        #expect(await news.heard(.missedSome))
+        #expect(await news.heard(.eventsMissed))
         #expect(try await b.readCluster(by: bench.soon()).configuration?.values == ["n": 4])
         _ = await a.writeConfiguration(["n": 9], ifVersion: nil, by: bench.soon())
         #expect(await news.heard(.configuration))
@@ -118,7 +118,7 @@ import Testing
         try await servers.call("auth/role/add", ["name": "root"])
         try await servers.call("auth/user/grant", ["user": "root", "role": "root"])
         try await servers.call("auth/enable", [:])
-        func store(_ credentials: Credentials?) async throws -> any ConfigurationStore {
+        func store(_ credentials: Credentials?) async throws -> any DCSClient {
             var settings = servers.settings
             settings.credentials = credentials
             return try await bench.store("a", .etcd3(settings))
@@ -134,7 +134,7 @@ import Testing
         for credentials in [Credentials(username: "root", password: "wrong"), nil] {
             let bad = try await store(credentials)
             let deadline = bench.soon()
-            let failure = await #expect(throws: StoreFailure.self) { _ = try await bad.readCluster(by: deadline) }
+            let failure = await #expect(throws: DCSError.self) { _ = try await bad.readCluster(by: deadline) }
             #expect(failure?.kind == .denied)
             #expect(failure?.explanation.contains("etcd3.password") == true)
             // Said at once, not after all retries.
@@ -147,12 +147,12 @@ import Testing
 
     /// CFG-143: the file may be changed before etcd or after it, and the leader key is kept all the time.
     private func aNewPasswordCosts(
-        nothing leader: any ConfigurationStore, _ servers: EtcdServers, _ bench: StoreBench
+        nothing leader: any DCSClient, _ servers: EtcdServers, _ bench: StoreBench
     ) async throws {
         func reload(_ password: String) async -> String? {
             var settings = servers.settings
             settings.credentials = Credentials(username: "root", password: password)
-            return await StoreFactory.renewLogin(of: leader, .etcd3(settings), by: bench.soon())
+            return await DCSFactory.reloadCredentials(of: leader, .etcd3(settings), by: bench.soon())
         }
         func change(from old: String, to new: String) async throws {
             let token = try await servers.call("auth/authenticate", ["name": "root", "password": .string(old)])["token"]
@@ -178,22 +178,22 @@ import Testing
         var settings = servers.settings
         settings.tls.identity = nil
         let nameless = try await bench.store("b", .etcd3(settings))
-        await #expect(throws: StoreFailure.self) { _ = try await nameless.readCluster(by: bench.soon(1)) }
+        await #expect(throws: DCSError.self) { _ = try await nameless.readCluster(by: bench.soon(1)) }
         await nameless.close()
         // The server's certificate is not for this CA.
         settings = servers.settings
         let other = try temporaryDirectory("ca")
         defer { _ = try? DetachedProcess.start("/bin/rm", ["-rf", other], environment: [:]) }
-        settings.tls.authorities = try await TestCertificates(in: other).clientSettings.authorities
+        settings.tls.caFile = try await TestCertificates(in: other).clientSettings.caFile
         let suspicious = try await bench.store("b", .etcd3(settings))
-        let failure = await #expect(throws: StoreFailure.self) {
+        let failure = await #expect(throws: DCSError.self) {
             _ = try await suspicious.readCluster(by: bench.briefly(1))
         }
         #expect(failure?.explanation.contains("CERTIFICATE_VERIFY_FAILED") == true, "\(String(describing: failure))")
         await suspicious.close()
-        settings.tls.authorities = "/nonexistent"
+        settings.tls.caFile = "/nonexistent"
         let wrong = settings
-        await #expect(throws: StoreFailure.self) { _ = try await bench.store("b", .etcd3(wrong)) }
+        await #expect(throws: DCSError.self) { _ = try await bench.store("b", .etcd3(wrong)) }
     }
 
     @Test func nobodyThereIsSaidWithTheAddress() async throws {
@@ -201,7 +201,7 @@ import Testing
         let bench = try await StoreBench(.etcd3)
         let settings = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: port)])
         let a = try await bench.store("a", .etcd3(settings))
-        let failure = await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.briefly(1)) }
+        let failure = await #expect(throws: DCSError.self) { _ = try await a.readCluster(by: bench.briefly(1)) }
         #expect(failure?.kind == .unreachable)
         #expect(failure?.explanation.contains("127.0.0.1:\(port)") == true)
         #expect(failure?.explanation.contains("Connection refused") == true)
@@ -214,7 +214,7 @@ import Testing
         // A peer port speaks HTTP, but is not the API.
         let port = try #require(servers.servers[0].peerURL.split(separator: ":").last.flatMap { Int($0) })
         let a = try await bench.store("a", .etcd3(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: port)])))
-        await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.soon(1)) }
+        await #expect(throws: DCSError.self) { _ = try await a.readCluster(by: bench.soon(1)) }
         await a.close()
     }
 

@@ -21,8 +21,8 @@ import Testing
     }
 
     @Test func keysStandUnderTheNamespaceAndTheScope() {
-        #expect(path.full(ClusterKey.leader) == "/service/batman/leader")
-        #expect(path.full(ClusterKey.member("m1")) == "/service/batman/members/m1")
+        #expect(path.absolute(ClusterKey.leader) == "/service/batman/leader")
+        #expect(path.absolute(ClusterKey.member("m1")) == "/service/batman/members/m1")
         let range = EtcdRequest.range(path, isSerializable: true)
         #expect(plain(range, "key") == "/service/batman/")
         #expect(plain(range, "range_end") == "/service/batman0")
@@ -52,15 +52,15 @@ import Testing
         let key = try #require(EtcdKey(try JSON.parse(#"{"key":"L2E=","create_revision":"2","mod_revision":"3"}"#)))
         #expect(key.value == "")
         #expect(key.lease == nil)
-        #expect(key.modified == 3)
-        let failed = EtcdTransaction(
+        #expect(key.modificationRevision == 3)
+        let failed = EtcdTransactionResult(
             try JSON.parse(
                 #"{"header":{"cluster_id":"1","revision":"9"},"responses":[{"response_range":{"kvs":[{"key":"L2E=","value":"bTE=","lease":"7"}]}}]}"#
             ))
         #expect(!failed.succeeded)
-        #expect(failed.found?.value == "m1")
-        #expect(failed.found?.lease == "7")
-        let done = EtcdTransaction(try JSON.parse(#"{"header":{"cluster_id":"1","revision":"9"},"succeeded":true}"#))
+        #expect(failed.existingKey?.value == "m1")
+        #expect(failed.existingKey?.lease == "7")
+        let done = EtcdTransactionResult(try JSON.parse(#"{"header":{"cluster_id":"1","revision":"9"},"succeeded":true}"#))
         #expect(done.succeeded)
         #expect(done.revision == 9)
     }
@@ -72,7 +72,7 @@ import Testing
         (#"{"Error":"z","Code":3}"#, 3, "z"),
     ])
     func errorsAreReadInAllTheirForms(text: String, code: Int, message: String) throws {
-        let refusal = try #require(EtcdRefusal(try JSON.parse(text)))
+        let refusal = try #require(EtcdAPIError(try JSON.parse(text)))
         #expect(refusal.code == code)
         #expect(refusal.message == message)
     }

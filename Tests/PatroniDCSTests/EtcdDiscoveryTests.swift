@@ -15,9 +15,9 @@ import Testing
 @Suite("etcd by SRV records", .fewAtATime) struct EtcdDiscoveryTests {
     /// A name server that has these records, by name.
     private func withNames(
-        _ records: [(name: String, port: Int)], _ body: (@escaping EtcdDiscovery.Finder) async throws -> Void
+        _ records: [(name: String, port: Int)], _ body: (@escaping EtcdDiscovery.Resolver) async throws -> Void
     ) async throws {
-        let found = ["/usr/sbin/dnsmasq", "dnsmasq"].compactMap { Machine.findProgram($0)?.string }
+        let found = ["/usr/sbin/dnsmasq", "dnsmasq"].compactMap { SystemInfo.findExecutable($0)?.string }
         let program = try #require(found.first, "dnsmasq is missing: apt-get install dnsmasq-base")
         let folder = try temporaryDirectory("names")
         let server = StoreProcess(root: folder, directory: folder)
@@ -29,7 +29,7 @@ import Testing
             "\(program) --keep-in-foreground --conf-file=/dev/null --pid-file= --port=\(port) --no-resolv --no-hosts"
                 + " --listen-address=127.0.0.1 --bind-interfaces --user= " + hosts.joined(separator: " "))
         defer { server.end(9) }
-        let find: EtcdDiscovery.Finder = { ServiceRecord.find($0, nameServerPort: port) }
+        let find: EtcdDiscovery.Resolver = { ServiceRecord.find($0, nameServerPort: port) }
         let end = SystemTime().now + .seconds(60)
         while find("_ready._tcp.here").isEmpty, SystemTime().now < end { try await Task.sleep(for: .milliseconds(20)) }
         try await body(find)

@@ -21,25 +21,25 @@ import Testing
 
     @Test func `what DNS names takes the place of what was configured, not of what the servers announced`() {
         var hosts = hosts("a")
-        hosts.discovered(["http://x:1", "http://y:1"])
+        hosts.useDiscovered(["http://x:1", "http://y:1"])
         #expect(hosts.inOrder == ["http://x:1", "http://y:1"])
-        hosts.learn(["http://z:1"])
-        hosts.discovered(["http://w:1"])
+        hosts.useAdvertised(["http://z:1"])
+        hosts.useDiscovered(["http://w:1"])
         #expect(Set(hosts.inOrder) == ["http://w:1", "http://z:1"])
-        hosts.discovered([])
+        hosts.useDiscovered([])
         #expect(Set(hosts.inOrder) == ["http://w:1", "http://z:1"])
     }
 
     @Test func announcedServersReplaceTheListAndTheConfiguredComeBackInNeed() {
         var hosts = hosts("a")
-        hosts.learn(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
+        hosts.useAdvertised(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
         #expect(hosts.inOrder == ["http://a:1", "http://x:1", "http://y:1"])
         hosts.pin("http://y:1")
-        hosts.learn(["http://x:1", "http://y:1"])
+        hosts.useAdvertised(["http://x:1", "http://y:1"])
         #expect(hosts.inOrder == ["http://y:1", "http://x:1"])
-        hosts.learn([])
+        hosts.useAdvertised([])
         #expect(hosts.inOrder.count == 2)
-        hosts.reconsider()
+        hosts.scheduleRediscovery()
         #expect(Set(hosts.inOrder) == ["http://a:1", "http://x:1", "http://y:1"])
     }
 }

@@ -19,7 +19,7 @@ import Testing
     private struct Pair {
         var bench: StoreBench
         var servers: EtcdServers
-        var (leader, replica): (any ConfigurationStore, any ConfigurationStore)
+        var (leader, replica): (any DCSClient, any DCSClient)
 
         init(loopWait: Duration = .seconds(1)) async throws {
             bench = try await StoreBench(.etcd3, ownServers: 1)
@@ -29,7 +29,7 @@ import Testing
             #expect(await leader.acquireLeader(by: bench.soon()).outcome == .held)
             for store in [leader, replica] {
                 _ = try await store.readCluster(by: bench.soon())
-                let backend = try #require((store as? PathStore)?.backend as? LeasedKeys)
+                let backend = try #require((store as? PathDCS)?.backend as? LeasedKeys)
                 while await !backend.isStreaming { await bench.pause(0.01) }
             }
             // The first turns write what is new.
@@ -73,7 +73,7 @@ import Testing
 
     @Test func othersInTheSameEtcdCostASmallQuestionAndNoRead() async throws {
         let pair = try await Pair()
-        let backend = try #require((pair.replica as? PathStore)?.backend as? LeasedKeys)
+        let backend = try #require((pair.replica as? PathDCS)?.backend as? LeasedKeys)
         for _ in 0..<3 {
             try await pair.servers.call("kv/put", EtcdRequest.put("/somebody/else", "x", lease: nil))
             await pair.bench.pause(2)
@@ -81,7 +81,7 @@ import Testing
             _ = try await pair.replica.readCluster(by: pair.bench.soon())
             let after = try await pair.servers.requests()
             #expect(after["Range", default: 0] - before["Range", default: 0] == 1)
-            #expect(await backend.view.isFresh(pair.bench.time.now, within: .seconds(1)))
+            #expect(await backend.cache.isFresh(pair.bench.time.now, within: .seconds(1)))
         }
         await pair.close()
     }
@@ -90,7 +90,7 @@ import Testing
     @Test func aWatchThatDiesSilentlyIsNoticedAtTheNextRenewal() async throws {
         let pair = try await Pair()
         let bench = pair.bench
-        let backend = try #require((pair.replica as? PathStore)?.backend as? LeasedKeys)
+        let backend = try #require((pair.replica as? PathDCS)?.backend as? LeasedKeys)
         await backend.deafen()
         let news = NewsReader(pair.replica)
         #expect(await pair.leader.writeConfiguration(["n": 1], ifVersion: nil, by: bench.soon()).isWritten)
@@ -109,7 +109,7 @@ import Testing
 
     @Test(arguments: [true, false]) func aLeaderWhoseKeyIsGoneLearnsItFromItsRenewal(isDeaf: Bool) async throws {
         let pair = try await Pair()
-        let backend = try #require((pair.leader as? PathStore)?.backend as? LeasedKeys)
+        let backend = try #require((pair.leader as? PathDCS)?.backend as? LeasedKeys)
         if isDeaf { await backend.deafen() }
         try await pair.servers.call(
             "kv/deleterange", EtcdRequest.key("/service/\(pair.bench.scope)/leader"))
@@ -127,9 +127,9 @@ import Testing
         let gateway = try EtcdGateway(settings: servers.settings, seed: 0, time: time, logger: logger)
         let path = ClusterPath(ClusterID(namespace: "service", scope: bench.scope))
         let backend = LeasedKeys(
-            EtcdServer(gateway: gateway, path: path, logger: logger), timings: StoreTimings(), time: time,
+            EtcdServer(gateway: gateway, path: path, logger: logger), timings: DCSTimings(), time: time,
             logger: logger)
-        let store = PathStore(backend, member: "b")
+        let store = PathDCS(backend, member: "b")
         _ = try await store.readCluster(by: time.now + .seconds(60))
         while await !backend.isStreaming { await bench.pause(0.01) }
         _ = try await store.readCluster(by: time.now + .seconds(60))

@@ -24,7 +24,7 @@ import Testing
 
         try await servers.call("maintenance/alarm", ["action": "DEACTIVATE", "memberID": "1", "alarm": "NOSPACE"])
         let own = TakeoverList(of: "b", [], after: .seconds(5))
-        #expect(await b.succeed("a", writing: own, ifVersion: version, by: bench.soon()).outcome == .lostTo(nil))
+        #expect(await b.takeOver(from: "a", writing: own, ifVersion: version, by: bench.soon()).outcome == .lostTo(nil))
         await a.close()
         await b.close()
     }

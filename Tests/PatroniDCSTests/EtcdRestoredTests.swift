@@ -13,7 +13,7 @@ import Testing
 @testable import PatroniDCSCore
 
 @Suite("etcd with a shorter history", .fewAtATime) struct EtcdRestoredTests {
-    private func write(_ count: Int, _ store: any ConfigurationStore, _ bench: StoreBench) async {
+    private func write(_ count: Int, _ store: any DCSClient, _ bench: StoreBench) async {
         for number in 0..<count {
             let values: JSONObject = ["n": .int(Int64(number))]
             #expect(await store.writeConfiguration(values, ifVersion: nil, by: bench.soon()).isWritten)

@@ -16,7 +16,7 @@ import Testing
         let servers = try #require(bench.etcd)
         let leader = try await bench.store("leader")
         #expect(await leader.acquireLeader(by: bench.soon()).outcome == .held)
-        var others: [any ConfigurationStore] = []
+        var others: [any DCSClient] = []
         for number in 0..<20 {
             let store = try await bench.store(MemberName("m\(number)"))
             #expect(try await store.readCluster(by: bench.soon()).leader?.name == "leader")
@@ -38,12 +38,12 @@ import Testing
         for store in others + [leader] { await store.close() }
     }
 
-    private static func firstAnswer(_ store: any ConfigurationStore, _ bench: StoreBench) async -> Moment {
+    private static func firstAnswer(_ store: any DCSClient, _ bench: StoreBench) async -> Moment {
         while (try? await store.readNewest(by: bench.soon(10))) == nil {}
         return bench.time.now
     }
 
-    private static func firstRenewal(_ store: any ConfigurationStore, _ bench: StoreBench) async -> Moment {
+    private static func firstRenewal(_ store: any DCSClient, _ bench: StoreBench) async -> Moment {
         while await store.renewLeader(by: bench.soon(10)).outcome != .held {}
         return bench.time.now
     }

@@ -59,7 +59,7 @@ final class EtcdServers: @unchecked Sendable {
     /// Also a server that was stopped before: its data are kept.
     func start(_ number: Int) throws {
         let server = servers[number]
-        let etcd = try #require(Machine.findProgram("etcd"), "etcd is missing: apt-get install etcd-server")
+        let etcd = try #require(SystemInfo.findExecutable("etcd"), "etcd is missing: apt-get install etcd-server")
         let all = servers.enumerated().map { "s\($0.offset)=\($0.element.peerURL)" }.joined(separator: ",")
         mkdir(server.directory, 0o700)
         try StoreProcess(root: root, directory: server.directory).start(

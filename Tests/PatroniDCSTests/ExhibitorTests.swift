@@ -20,7 +20,7 @@ private final class ExhibitorStandIn: Sendable {
         let ports = Mutex<[Int]>([])
         let questions = Mutex(0)
 
-        func answer(_ request: ServerRequest) -> ServerResponse? { nil }
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
 
         func respond(_ request: ServerRequest) async -> ServerResponse {
             questions.withLock { $0 += 1 }

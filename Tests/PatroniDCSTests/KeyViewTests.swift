@@ -14,7 +14,7 @@ import Testing
     private func moment(_ seconds: Double) -> Moment { Moment(nanoseconds: 0) + .seconds(seconds) }
 
     @Test func aCopyIsFreshForAWhileAfterAServerConfirmedIt() {
-        var view = KeyView()
+        var view = KeyCache()
         #expect(!view.isFresh(moment(0), within: .seconds(5)))
         _ = view.replace(["leader": key("a", 3)], at: 5, isNewest: false)
         // Read, but nobody watches.
@@ -30,12 +30,12 @@ import Testing
         // An answer that took long is not the newest one.
         view.confirm(moment(2))
         #expect(view.isFresh(moment(11), within: .seconds(5)))
-        view.doubt()
+        view.markUnconfirmed()
         #expect(!view.isFresh(moment(11), within: .seconds(5)))
     }
 
     @Test func whatConcernsOthersMovesOnlyTheRevision() {
-        var view = KeyView()
+        var view = KeyCache()
         view.advance(to: 9)
         #expect(view.revision == nil)
         _ = view.replace(["leader": key("a", 3)], at: 5, isNewest: false)
@@ -46,10 +46,10 @@ import Testing
     }
 
     @Test func ownWritesThatHaveNotArrivedMakeItStale() {
-        var view = KeyView()
+        var view = KeyCache()
         _ = view.replace([:], at: 5, isNewest: false)
         view.confirm(moment(0))
-        view.expect(7)
+        view.recordWrite(7)
         #expect(view.lacksOwnWrites)
         #expect(!view.isFresh(moment(0), within: .seconds(5)))
         #expect(view.apply([KeyEvent("leader", 7, key("a", 7))]) == [.leader("a")])
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test func eventsThatAReadAlreadyShowedAreNotNewsAgain() {
-        var view = KeyView()
+        var view = KeyCache()
         _ = view.replace(["leader": key("a", 3)], at: 5, isNewest: false)
         // The read at 9 shows that the key went; the late events of 6 and 8 must not bring it back.
         #expect(view.replace([:], at: 9, isNewest: false) == [.leader(nil)])
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func anOlderReadDoesNotTurnTimeBackUnlessTheMajoritySaysSo() {
-        var view = KeyView()
+        var view = KeyCache()
         _ = view.replace(["leader": key("a", 8)], at: 9, isNewest: false)
         #expect(view.replace([:], at: 4, isNewest: false).isEmpty)
         #expect(view.keys["leader"]?.value == "a")
@@ -82,7 +82,7 @@ import Testing
     }
 
     @Test func theFirstConfigurationWakesNobody() {
-        var view = KeyView()
+        var view = KeyCache()
         _ = view.replace([:], at: 1, isNewest: false)
         #expect(view.apply([KeyEvent("config", 2, key("{}", 2))]).isEmpty)
         #expect(view.apply([KeyEvent("config", 3, key("{\"a\":1}", 3))]) == [.configuration])

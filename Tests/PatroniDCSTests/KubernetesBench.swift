@@ -94,7 +94,7 @@ final class KubernetesBench: Sendable {
 
     private func make(_ path: String, _ body: JSONObject) async throws {
         _ = try await admin.call(
-            KubernetesCall(method: .post, path: path, body: body), by: SystemTime().now + .seconds(60))
+            KubernetesRequest(method: .post, path: path, body: body), by: SystemTime().now + .seconds(60))
     }
 
     /// The pod of a member, once.
@@ -121,13 +121,13 @@ final class KubernetesBench: Sendable {
 
     func read(_ resource: KubernetesResource, _ name: String) async throws -> JSON {
         try await admin.call(
-            KubernetesCall(path: resource.path(namespace, name)), by: SystemTime().now + .seconds(60)
+            KubernetesRequest(path: resource.path(namespace, name)), by: SystemTime().now + .seconds(60)
         ).json
     }
 
     func patch(_ resource: KubernetesResource, _ name: String, _ body: JSONObject) async throws {
         _ = try await admin.call(
-            KubernetesCall(method: .patch, path: resource.path(namespace, name), body: body),
+            KubernetesRequest(method: .patch, path: resource.path(namespace, name), body: body),
             by: SystemTime().now + .seconds(60))
     }
 }
@@ -145,9 +145,9 @@ final class Relay: Sendable {
         listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         guard Self.withAddress("127.0.0.1", self.port, { bind(listener, $0, $1) }) == 0, listen(listener, 64) == 0
         else {
-            throw StoreFailure(.unreachable, "no relay on port \(self.port)")
+            throw DCSError(.unreachable, "no relay on port \(self.port)")
         }
-        OwnThread.start(name: "relay") { self.work() }
+        DedicatedThread.start(name: "relay") { self.work() }
     }
 
     func freeze(_ isFrozen: Bool) { state.withLock { $0.isFrozen = isFrozen } }

@@ -16,7 +16,7 @@ import Testing
 
 @Suite(.enabled(if: !KubernetesBench.isReal, "faults need the test server"), .fewAtATime) struct KubernetesFaultTests {
     private func leading(_ kind: StoreKind = .configMaps) async throws -> (
-        StoreBench, KubernetesTestServer, any ConfigurationStore
+        StoreBench, KubernetesTestServer, any DCSClient
     ) {
         let bench = try await StoreBench(kind)
         let server = try #require(bench.kubernetes?.server)
@@ -101,7 +101,7 @@ import Testing
         let news = try await bench.listen(to: b, and: a)
         server.compact()
         server.expireWatches()
-        #expect(await news.heard(.missedSome))
+        #expect(await news.heard(.eventsMissed))
         _ = await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
         #expect(await news.heard(.failover))
         await a.close()
@@ -260,7 +260,7 @@ import Testing
 @Suite(.fewAtATime) struct KubernetesInPodTests {
     private func inPod(
         _ server: KubernetesTestServer, _ pod: String, bypasses: Bool = false
-    ) async throws -> (KubernetesStore, String) {
+    ) async throws -> (KubernetesDCS, String) {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         let folder = try await server.writeServiceAccount(of: pod)
@@ -273,10 +273,10 @@ import Testing
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
             access: access, bypasses: bypasses, retriable: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
-        let store = KubernetesStore(
+        let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
-            namespace: server.namespace, member: MemberName(pod), isControl: false, time: SystemTime(), logger: logger)
-        await store.use(StoreTimings(ttl: .seconds(120), loopWait: .seconds(1), retryTimeout: .seconds(5)))
+            namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemTime(), logger: logger)
+        await store.apply(DCSTimings(ttl: .seconds(120), loopWait: .seconds(1), retryTimeout: .seconds(5)))
         return (store, folder)
     }
 
@@ -305,7 +305,7 @@ import Testing
         let gateway = await store.gateway
         let pods = RequestPattern(method: "GET", resource: "pods")
         let fault = server.add(.delay(.milliseconds(200)), on: pods, times: 1)
-        let call = KubernetesCall(path: KubernetesResource.pods.path(server.namespace))
+        let call = KubernetesRequest(path: KubernetesResource.pods.path(server.namespace))
         let deadline = soon()
         let slow = Task { try await gateway.call(call, by: deadline) }
         for _ in 0..<20000 where server.timesMet(fault) == 0 { try await Task.sleep(for: .milliseconds(2)) }

@@ -33,33 +33,33 @@ import Testing
         ", deletionTimestamp: '2026-01-01T00:00:30Z', deletionGracePeriodSeconds: 30}, status: {phase: Running}"
 
     @Test func `Kubernetes tells which pods are in doubt`() throws {
-        #expect(try pod(Self.ready).doubt == nil)
-        #expect(try pod(Self.unready).doubt == nil)
-        #expect(try pod("}").doubt == nil)
-        #expect(try pod(Self.lost).doubt == .lostNode)
-        #expect(try pod(Self.marked).doubt == .lostNode)
-        #expect(try pod("}, status: {phase: Failed, reason: Evicted}").doubt == .ended)
-        let doubt = try #require(try pod(Self.deleted).doubt)
+        #expect(try pod(Self.ready).disruption == nil)
+        #expect(try pod(Self.unready).disruption == nil)
+        #expect(try pod("}").disruption == nil)
+        #expect(try pod(Self.lost).disruption == .lostNode)
+        #expect(try pod(Self.marked).disruption == .lostNode)
+        #expect(try pod("}, status: {phase: Failed, reason: Evicted}").disruption == .terminated)
+        let doubt = try #require(try pod(Self.deleted).disruption)
         let end = WallTime(secondsSince1970: 1_767_225_630)
         #expect(doubt == .deleted(grace: .seconds(30), end: end))
-        #expect(!doubt.isOver(at: end + .seconds(30), ttl: .seconds(30)))
-        #expect(doubt.isOver(at: end + .seconds(31), ttl: .seconds(30)))
+        #expect(!doubt.isDead(at: end + .seconds(30), ttl: .seconds(30)))
+        #expect(doubt.isDead(at: end + .seconds(31), ttl: .seconds(30)))
     }
 
     @Test func `a pod in doubt counts as long as its agent speaks`() throws {
-        var pods = SilentPods()
-        func isGone(_ seconds: Double) -> Bool { pods.isGone("p", at: at(seconds), ttl: .seconds(20)) }
-        pods.look(at: [try pod(Self.lost)], at: at(100))
+        var pods = PodLivenessTracker()
+        func isGone(_ seconds: Double) -> Bool { pods.hasExpired("p", at: at(seconds), ttl: .seconds(20)) }
+        pods.observe([try pod(Self.lost)], at: at(100))
         #expect(!isGone(120))
         #expect(isGone(121))
-        pods.look(at: [try pod(Self.lost, sign: "1")], at: at(119))
+        pods.observe([try pod(Self.lost, sign: "1")], at: at(119))
         #expect(!isGone(139))
         // Whatever else changes in the object is no word of the agent's.
-        pods.look(at: [try pod(Self.lost, sign: "1")], at: at(130))
+        pods.observe([try pod(Self.lost, sign: "1")], at: at(130))
         #expect(isGone(140))
-        pods.look(at: [try pod(Self.ready, sign: "1")], at: at(141))
+        pods.observe([try pod(Self.ready, sign: "1")], at: at(141))
         #expect(!isGone(999))
-        pods.look(at: [try pod(Self.deleted, sign: "1")], at: at(1000))
+        pods.observe([try pod(Self.deleted, sign: "1")], at: at(1000))
         #expect(!isGone(1050))
         #expect(isGone(1051))
     }
@@ -96,9 +96,9 @@ import Testing
     }
 
     @Test func `a watch that is refused comes back less and less often`() {
-        let pauses = [0, 1, 5, 8, 10, 11, 500].map { KubernetesStream.pause(failures: $0, chance: 0) }
+        let pauses = [0, 1, 5, 8, 10, 11, 500].map { KubernetesStream.backoff(failures: $0, jitter: 0) }
         #expect(pauses == [20, 40, 640, 5120, 20480, 30000, 30000].map { .milliseconds($0) })
-        #expect(KubernetesStream.pause(failures: 11, chance: 1) == .seconds(20))
+        #expect(KubernetesStream.backoff(failures: 11, jitter: 1) == .seconds(20))
     }
 
     @Test func `an older object counts when the server itself went back`() throws {
@@ -107,14 +107,14 @@ import Testing
         }
         var cache = KubernetesCache()
         cache.set(try object(90))
-        let asked = cache.touches
+        let asked = cache.changeCount
         // A watch was faster than the answer.
         cache.set(try object(95))
         let wasOld = !cache.confirm(try object(92), since: asked)
         #expect(wasOld && cache["x"]?.version == KeyVersion(95))
-        let wentBack = cache.confirm(try object(20), since: cache.touches)
+        let wentBack = cache.confirm(try object(20), since: cache.changeCount)
         #expect(wentBack && cache["x"]?.version == KeyVersion(20))
-        let isSame = !cache.confirm(try object(20), since: cache.touches)
+        let isSame = !cache.confirm(try object(20), since: cache.changeCount)
         #expect(isSame)
     }
 
@@ -183,10 +183,10 @@ import Testing
         let access = try Kubeconfig.access(files, context: "unknown")
         #expect(access.server.url == "https://one:1")
         #expect(access.namespace == "n")
-        #expect(access.tls.authorities == "/a/ca.crt")
+        #expect(access.tls.caFile == "/a/ca.crt")
         #expect(access.tls.verifiesServer)
         #expect(access.tls.identity == TLSIdentity(certificateFile: "/b/keys/u.crt", keyFile: "/abs/u.key"))
-        #expect(access.login == .tokenFile("/b/../token"))
+        #expect(access.credentials == .tokenFile("/b/../token"))
         #expect(Kubeconfig.paths(["KUBECONFIG": "/a/one::/b/two", "HOME": "/h"]) == ["/a/one", "/b/two"])
         #expect(Kubeconfig.paths(["KUBECONFIG": "", "HOME": "/h"]) == ["/h/.kube/config"])
     }
@@ -208,8 +208,8 @@ import Testing
         settings.context = "x"
         let found = try KubernetesAccess.find(
             settings, environment: ["KUBECONFIG": "\(folder)/none:\(folder)/one:\(folder)/two"], directory: "/nowhere")
-        #expect(found.tls.authorities?.string == "\(folder)/ca.crt")
-        #expect(throws: StoreFailure.self) {
+        #expect(found.tls.caFile?.string == "\(folder)/ca.crt")
+        #expect(throws: DCSError.self) {
             try KubernetesAccess.find(
                 settings, environment: ["KUBECONFIG": "\(folder)/none"], directory: "/nowhere")
         }

@@ -86,7 +86,7 @@ import Testing
         var settings = KubernetesSettings(labels: [])
         settings.olderLock = .endpoints
         func needsEndpoints() -> Bool {
-            KubernetesRight.needed(settings, cluster: ClusterID(namespace: "", scope: "demo"), namespace: "n")
+            KubernetesPermission.needed(settings, cluster: ClusterID(namespace: "", scope: "demo"), namespace: "n")
                 .contains { $0.resource == "endpoints" }
         }
         #expect(!needsEndpoints())
@@ -125,7 +125,7 @@ import Testing
     @Test func aListShowsWhatIsGoneButNotWhatCameSince() throws {
         var cache = KubernetesCache()
         cache.set(object("old", 3))
-        let asked = cache.touches
+        let asked = cache.changeCount
         cache.set(object("own", 9))
         let list = try #require(KubernetesList(["metadata": ["resourceVersion": "7"], "items": []]))
         let showsNews = cache.replace(with: list, since: asked)
@@ -136,7 +136,7 @@ import Testing
         let showsNoMore = !cache.replace(with: list, since: asked)
         #expect(showsNoMore)
         // A store made anew counts from the beginning: the list is right.
-        cache.replace(with: list, since: cache.touches)
+        cache.replace(with: list, since: cache.changeCount)
         #expect(cache["own"] == nil)
     }
 
@@ -147,7 +147,7 @@ import Testing
         settings.standbyLeaderLabelValue = "standby"
         settings.temporaryRoleLabel = "tmp"
         settings.bootstrapLabels = [KubernetesLabel("making", "yes")]
-        return PodLabels(settings: settings).wanted(for: member, isLeader: isLeader)
+        return PodLabels(settings: settings).desired(for: member, isLeader: isLeader)
             .reduce(into: [:]) { $0[$1.name] = $1.value }
     }
 
@@ -193,8 +193,8 @@ import Testing
         // The group is on the objects, and not in the question.
         #expect(names.selector == "application=patroni,cluster-name=demo")
         #expect(names.labels.last == KubernetesLabel("citus-group", "2"))
-        #expect(!names.isOurs(object("p", 1, labels: ["citus-group": "0"])))
-        #expect(names.isOurs(object("p", 1, labels: ["citus-group": "2"])))
+        #expect(!names.belongsToGroup(object("p", 1, labels: ["citus-group": "0"])))
+        #expect(names.belongsToGroup(object("p", 1, labels: ["citus-group": "2"])))
     }
 
     @Test func subsetsAreRewrittenOnlyWhenTheyAreWrong() {
@@ -216,25 +216,25 @@ import Testing
     @Test func anAPIServerIsKeptWhileItIsListedAndLeftWhenItIsNot() {
         let service = KubernetesServer(url: "https://10.96.0.1:443")
         var servers = KubernetesServers(service: service, bypasses: true)
-        #expect(servers.isDue(at: at(0), after: .seconds(9)))
+        #expect(servers.isRefreshDue(at: at(0), after: .seconds(9)))
         let both = [KubernetesServers.Address(ip: "1.1.1.1", port: 6443), .init(ip: "2.2.2.2", port: 6443)]
-        servers.learn(both, certificateName: "kubernetes.default.svc", startingAt: 3, at: at(0))
+        servers.update(both, certificateName: "kubernetes.default.svc", startingAt: 3, at: at(0))
         #expect(servers.current.address == "2.2.2.2")
         #expect(servers.current.url == "https://kubernetes.default.svc:6443")
-        #expect(servers.inOrder.map(\.shown) == ["2.2.2.2", "1.1.1.1", service.url])
-        #expect(!servers.isDue(at: at(8), after: .seconds(9)))
-        servers.learn(both.reversed(), certificateName: "kubernetes.default.svc", startingAt: 4, at: at(10))
+        #expect(servers.inOrder.map(\.displayAddress) == ["2.2.2.2", "1.1.1.1", service.url])
+        #expect(!servers.isRefreshDue(at: at(8), after: .seconds(9)))
+        servers.update(both.reversed(), certificateName: "kubernetes.default.svc", startingAt: 4, at: at(10))
         #expect(servers.current.address == "2.2.2.2")
-        servers.learn([both[0]], certificateName: "kubernetes.default.svc", startingAt: 3, at: at(20))
+        servers.update([both[0]], certificateName: "kubernetes.default.svc", startingAt: 3, at: at(20))
         #expect(servers.current.address == "1.1.1.1")
         // An empty list is no news; a refusal is, once, and is asked about again later.
-        servers.learn([], certificateName: "x", startingAt: 0, at: at(30))
+        servers.update([], certificateName: "x", startingAt: 0, at: at(30))
         #expect(servers.current.address == "1.1.1.1")
-        let isNews = [40, 50].map { servers.noteRefusal(at: at($0)) }
+        let isNews = [40, 50].map { servers.suspendBypass(at: at($0)) }
         #expect(isNews == [true, false])
         #expect(servers.current == service)
-        #expect(!servers.isDue(at: at(600), after: .seconds(1)))
-        #expect(servers.isDue(at: at(651), after: .seconds(1)))
+        #expect(!servers.isRefreshDue(at: at(600), after: .seconds(1)))
+        #expect(servers.isRefreshDue(at: at(651), after: .seconds(1)))
     }
 
     @Test func addressesComeFromSlicesAndEndpointsAlike() {
@@ -264,7 +264,7 @@ import Testing
             SelectingService(name: "demo-repl", selector: ["cluster-name": "demo", "role": "replica"]),
             SelectingService(name: "demo-config", selector: [:]),
         ]
-        let turns = migration.turns(.toTemporary, services)
+        let turns = migration.selectorChanges(.toTemporary, services)
         #expect(turns.map(\.service) == ["demo", "demo-repl"])
         #expect(turns.map(\.value) == ["primary", "replica"])
         let before = [("a", ["role": "master"]), ("b", ["role": "replica", "tmp": "replica"])]
@@ -282,10 +282,10 @@ import Testing
             }
             return service
         }
-        let back = migration.turns(.toRole, turned)
+        let back = migration.selectorChanges(.toRole, turned)
         #expect(back.map(\.value) == ["primary", "replica"])
-        #expect(back.allSatisfy { $0.name == "role" && $0.removed == "tmp" })
-        #expect(migration.turns(.toTemporary, turned).isEmpty)
+        #expect(back.allSatisfy { $0.name == "role" && $0.removedLabel == "tmp" })
+        #expect(migration.selectorChanges(.toTemporary, turned).isEmpty)
     }
 
     // MARK: answers
@@ -293,14 +293,14 @@ import Testing
     @Test func anAnswerIsRetriedWhenItIsWorthIt() {
         let server = KubernetesServer(url: "https://x")
         func verdict(_ status: Int, _ headers: [(name: String, value: String)] = [], body: String = "{}") -> String {
-            let answer = HTTPAnswer(status: status, headers: headers, body: Array(body.utf8))
+            let answer = HTTPClientResponse(status: status, headers: headers, body: Array(body.utf8))
             do throws(RequestFailure) {
-                let answer = try KubernetesAnswer(answer, from: server, retriable: [500, 503, 504])
-                return answer.isDone ? "answer" : "refused"
+                let answer = try KubernetesResponse(answer, from: server, retriable: [500, 503, 504])
+                return answer.isSuccess ? "answer" : "refused"
             } catch {
                 return switch error {
                 case .refused: "never"
-                case .notDone(_, let wait): "again false \(wait?.wholeSeconds ?? -1)"
+                case .notApplied(_, let wait): "again false \(wait?.wholeSeconds ?? -1)"
                 case .unknown(_, let wait): "again true \(wait?.wholeSeconds ?? -1)"
                 }
             }

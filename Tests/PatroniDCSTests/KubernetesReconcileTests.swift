@@ -16,7 +16,7 @@ struct KubernetesReconcileTests {
     private struct Setup {
         let bench: StoreBench
         let server: KubernetesTestServer
-        let store: any ConfigurationStore
+        let store: any DCSClient
 
         init(_ kind: StoreKind) async throws {
             bench = try await StoreBench(kind)

@@ -40,7 +40,7 @@ final class LosingProxy: Sendable {
             self.client = client
         }
 
-        func answer(_ request: ServerRequest) -> ServerResponse? { nil }
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
 
         func respond(_ request: ServerRequest) async -> ServerResponse {
             // The watch is an endless answer, which this proxy can't pass on; reads go to the server then.

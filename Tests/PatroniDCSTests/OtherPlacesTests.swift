@@ -14,7 +14,7 @@ import Testing
     private static let identifier = SystemIdentifier("7000000000000000001")
 
     private func configuration(
-        _ bench: StoreBench, _ store: StoreSettings? = nil, group: Int? = nil, others: [StoreSettings] = []
+        _ bench: StoreBench, _ store: DCSSettings? = nil, group: Int? = nil, others: [DCSSettings] = []
     ) -> AgentConfiguration {
         let local = Endpoint(host: "127.0.0.1", port: 1)
         var postgres = PostgresSettings(
@@ -22,18 +22,18 @@ import Testing
         postgres.citus = group.map { CitusSettings(group: $0, database: "c") }
         var all = AgentConfiguration(
             scope: bench.scope, name: "a", restAPI: RestAPISettings(listen: local, connectAddress: local),
-            postgres: postgres, store: store ?? bench.settings)
+            postgres: postgres, dcs: store ?? bench.settings)
         all.otherStores = others
         return all
     }
 
-    private func look(_ bench: StoreBench, _ configuration: AgentConfiguration) async throws -> [OtherPlace] {
+    private func look(_ bench: StoreBench, _ configuration: AgentConfiguration) async throws -> [AlternateLocation] {
         let environment = try bench.kubernetes?.environment("administrator") ?? [:]
-        return await OtherPlaces(configuration, time: bench.time, environment: environment).look()
+        return await OtherLocationScanner(configuration, time: bench.time, environment: environment).scan()
     }
 
     /// The places that have the cluster.
-    private func found(_ places: [OtherPlace]) -> [OtherPlace.Kind] {
+    private func found(_ places: [AlternateLocation]) -> [AlternateLocation.Kind] {
         places.filter { place in
             guard case .cluster(let cluster) = place.finding else { return false }
             return cluster.initialize.identifier == Self.identifier
@@ -50,7 +50,7 @@ import Testing
             _ = try await store.readCluster(by: bench.soon())
             #expect(await store.writeInitialize(identifier, by: bench.soon()).isWritten)
             let places = try await look(bench, configuration(bench, group: group))
-            #expect(found(places) == [kept.map(OtherPlace.Kind.group) ?? .withoutGroup], "\(places.map(\.name))")
+            #expect(found(places) == [kept.map(AlternateLocation.Kind.group) ?? .withoutGroup], "\(places.map(\.name))")
             // Where the configuration leads is no other place.
             #expect(try await found(look(bench, configuration(bench, group: kept))).isEmpty)
             await store.close()
@@ -64,12 +64,12 @@ import Testing
         #expect(await store.writeInitialize(identifier, by: old.soon()).isWritten)
         await store.close()
         let inUse = configuration(old, new.settings, group: 1, others: [old.settings])
-        #expect(try await found(look(old, inUse)) == [.store("etcd3", inUse: "embedded")])
+        #expect(try await found(look(old, inUse)) == [.dcs("etcd3", inUse: "embedded")])
 
         let nowhere = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: try freePort())])
         let places = try await look(old, configuration(old, new.settings, others: [.etcd3(nowhere)]))
-        let silent = places.filter { if case .silent = $0.finding { true } else { false } }
-        #expect(silent.first?.kind == .store("etcd3", inUse: "embedded"))
+        let silent = places.filter { if case .unreachable = $0.finding { true } else { false } }
+        #expect(silent.first?.kind == .dcs("etcd3", inUse: "embedded"))
         #expect(silent.first?.name.hasPrefix("etcd3 (127.0.0.1:") == true)
     }
 
@@ -84,6 +84,6 @@ import Testing
             return
         }
         settings.usesEndpoints = false
-        #expect(try await found(look(bench, configuration(bench, .kubernetes(settings)))) == [.otherObjects])
+        #expect(try await found(look(bench, configuration(bench, .kubernetes(settings)))) == [.otherKubernetesObjects])
     }
 }

@@ -45,7 +45,7 @@ enum StoreKind: String, CaseIterable, Sendable {
 
 /// One fresh cluster.
 final class StoreBench: Sendable {
-    let settings: StoreSettings
+    let settings: DCSSettings
     let scope: String
     let time = SystemTime()
     /// Servers of our own, when the test stops them.
@@ -113,40 +113,40 @@ final class StoreBench: Sendable {
     func store(
         _ name: MemberName, ttl: Duration = .seconds(120), loopWait: Duration = .seconds(1), isControl: Bool = false,
         group: Int? = nil
-    ) async throws -> any ConfigurationStore {
+    ) async throws -> any DCSClient {
         try await store(name, settings, ttl: ttl, loopWait: loopWait, isControl: isControl, group: group)
     }
 
     /// All groups of a Citus cluster.
-    func groups() throws -> any GroupStore {
-        try StoreFactory.groups(
+    func groups() throws -> any CitusGroupReader {
+        try DCSFactory.groups(
             configuration: configuration("administrator", settings, group: 0), time: time,
             logger: Logger(label: "test"),
             environment: try kubernetes?.environment("administrator") ?? [:])
     }
 
-    private func configuration(_ name: MemberName, _ settings: StoreSettings, group: Int?) -> AgentConfiguration {
+    private func configuration(_ name: MemberName, _ settings: DCSSettings, group: Int?) -> AgentConfiguration {
         let local = Endpoint(host: "127.0.0.1", port: 1)
         var postgres = PostgresSettings(
             listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: "")
         postgres.citus = group.map { CitusSettings(group: $0, database: "c") }
         return AgentConfiguration(
             scope: scope, name: name, restAPI: RestAPISettings(listen: local, connectAddress: local),
-            postgres: postgres, store: settings)
+            postgres: postgres, dcs: settings)
     }
 
     func store(
-        _ name: MemberName, _ settings: StoreSettings, ttl: Duration = .seconds(120), loopWait: Duration = .seconds(1),
+        _ name: MemberName, _ settings: DCSSettings, ttl: Duration = .seconds(120), loopWait: Duration = .seconds(1),
         isControl: Bool = false, group: Int? = nil
-    ) async throws -> any ConfigurationStore {
+    ) async throws -> any DCSClient {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         if let kubernetes, !isControl { try await kubernetes.makePod(name.text, scope: scope, group: group) }
-        let store = try StoreFactory.make(
+        let store = try DCSFactory.make(
             configuration: configuration(name, settings, group: group), isControl: isControl, time: time,
             logger: logger,
             environment: try kubernetes?.environment(isControl ? "administrator" : name.text) ?? [:])
-        await store.use(StoreTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
+        await store.apply(DCSTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
         return store
     }
 
@@ -160,7 +160,7 @@ final class StoreBench: Sendable {
     func lasting(_ seconds: Double) -> Duration { .seconds((seconds * stretch).rounded(.up)) }
 
     /// What others have written may be seen a moment later, and a ttl ends some time. False: it was never seen.
-    func sees(_ store: any ConfigurationStore, _ isSo: (Cluster) -> Bool) async throws -> Bool {
+    func sees(_ store: any DCSClient, _ isSo: (Cluster) -> Bool) async throws -> Bool {
         let end = soon(100)
         while time.now < end {
             if isSo(try await store.readCluster(by: soon())) { return true }
@@ -172,7 +172,7 @@ final class StoreBench: Sendable {
     func pause(_ seconds: Double) async { await time.sleep(until: soon(seconds)) }
 
     /// Somebody who hears a store's news, from now on: its watch stands as soon as it has heard of what `other` writes.
-    func listen(to store: any ConfigurationStore, and other: any ConfigurationStore) async throws -> NewsReader {
+    func listen(to store: any DCSClient, and other: any DCSClient) async throws -> NewsReader {
         let news = NewsReader(store)
         for number in 0..<100 where !news.news.contains(.configuration) {
             _ = await other.writeConfiguration(["listen": .int(Int64(number))], ifVersion: nil, by: soon())
@@ -201,7 +201,7 @@ final class StoreBench: Sendable {
             return { relay.freeze(false) }
         }
         guard case .embedded(let file) = settings else {
-            throw StoreFailure(.protocolViolation, "a shared server is not to be stopped")
+            throw DCSError(.protocolViolation, "a shared server is not to be stopped")
         }
         let holder = LockHolder()
         try holder.take(file.path.string)
@@ -232,18 +232,18 @@ private final class LockThread: @unchecked Sendable {
     }
 }
 
-extension ConfigurationStore {
+extension DCSClient {
     /// Writes any text under a key, as a foreign program might.
     func raw(_ key: String, _ value: String, by deadline: Moment) async -> WriteOutcome {
         switch self {
-        case let store as PathStore: await store.put(key, value, if: .always, deadline)
-        case let store as KubernetesStore: await store.raw(key, value, by: deadline)
+        case let store as PathDCS: await store.put(key, value, if: .always, deadline)
+        case let store as KubernetesDCS: await store.raw(key, value, by: deadline)
         default: .conflict
         }
     }
 }
 
-extension KubernetesStore {
+extension KubernetesDCS {
     /// As a careless hand might write it with kubectl.
     func raw(_ key: String, _ value: String, by deadline: Moment) async -> WriteOutcome {
         switch key {
@@ -252,7 +252,7 @@ extension KubernetesStore {
         case "failover": await write(names.failover, [KubernetesEntry("leader", value)], if: .always, by: deadline)
         case "sync": await write(names.sync, [KubernetesEntry("quorum", value)], if: .always, by: deadline)
         case "status", "failsafe":
-            await writeBesideLock(
+            await annotateLeaderObjects(
                 [KubernetesEntry(key == "status" ? "optime" : key, value)], by: deadline)
         default: .written(nil)
         }
@@ -261,10 +261,10 @@ extension KubernetesStore {
 
 /// Collects a store's news.
 final class NewsReader: Sendable {
-    private let heard = Mutex<[StoreChange]>([])
+    private let heard = Mutex<[DCSChange]>([])
     private let task = Mutex<Task<Void, Never>?>(nil)
 
-    init(_ store: any ConfigurationStore) {
+    init(_ store: any DCSClient) {
         let changes = store.changes
         let reading = Task { [weak self] in
             for await change in changes { self?.heard.withLock { $0.append(change) } }
@@ -274,11 +274,11 @@ final class NewsReader: Sendable {
 
     deinit { task.withLock { $0?.cancel() } }
 
-    var news: [StoreChange] { heard.withLock { $0 } }
+    var news: [DCSChange] { heard.withLock { $0 } }
     func clear() { heard.withLock { $0 = [] } }
 
     /// Waits until `change` was heard of.
-    func heard(_ change: StoreChange, within seconds: Double = 100) async -> Bool {
+    func heard(_ change: DCSChange, within seconds: Double = 100) async -> Bool {
         let end = SystemTime().now + .seconds(seconds)
         while SystemTime().now < end {
             if news.contains(change) { return true }

@@ -263,7 +263,7 @@ import Testing
         #expect(await news.heard(.member("a")))
         _ = await a.claimInitialize(by: bench.soon())
         #expect(await news.heard(.initialize))
-        var seen: [StoreChange] = []
+        var seen: [DCSChange] = []
         for change in news.news where seen.last != change { seen.append(change) }
         #expect(seen == [.configuration, .failover, .sync, .status, .member("a"), .initialize])
         await a.close()
@@ -280,7 +280,7 @@ import Testing
         }
         let cluster = try await a.readCluster(by: bench.soon())
         #expect(cluster.configuration == nil)
-        #expect(!cluster.complaints.isEmpty)
+        #expect(!cluster.warnings.isEmpty)
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 1)), by: bench.soon()).isWritten)
         #expect(try await a.readCluster(by: bench.soon()).status.position == LSN(number: 1))
@@ -296,7 +296,7 @@ import Testing
         #expect(ClusterPath(ClusterID(namespace: "", scope: "ab")).prefix == "/ab/")
         // Every Citus group has keys of its own.
         #expect(
-            ClusterPath(ClusterID(namespace: "service", scope: "ab", group: 0)).full("leader") == "/service/ab/0/leader"
+            ClusterPath(ClusterID(namespace: "service", scope: "ab", group: 0)).absolute("leader") == "/service/ab/0/leader"
         )
         await a.close()
     }

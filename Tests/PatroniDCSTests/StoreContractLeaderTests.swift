@@ -117,7 +117,7 @@ import Testing
 
     @Test(arguments: StoreKind.allCases) func ofManyExactlyOneLeads(kind: StoreKind) async throws {
         let bench = try await StoreBench(kind)
-        let held = try await withThrowingTaskGroup(of: LeaderKeyAnswer.self) { group in
+        let held = try await withThrowingTaskGroup(of: LeaderLockResponse.self) { group in
             for number in 0..<12 {
                 let store = try await bench.store(MemberName("m\(number)"))
                 group.addTask {
@@ -126,7 +126,7 @@ import Testing
                     return outcome
                 }
             }
-            return try await group.reduce(into: [LeaderKeyAnswer]()) { $0.append($1) }
+            return try await group.reduce(into: [LeaderLockResponse]()) { $0.append($1) }
         }
         #expect(held.count { $0.isHeld } == 1, "\(held)")
         #expect(held.allSatisfy { if case .unknown = $0 { false } else { true } }, "\(held)")
@@ -138,7 +138,7 @@ import Testing
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         _ = await a.publishMember(["state": "running"], by: bench.soon())
         _ = try await a.readCluster(by: bench.soon())
-        await a.use(StoreTimings(ttl: bench.lasting(4), loopWait: .seconds(1), retryTimeout: .seconds(5)))
+        await a.apply(DCSTimings(ttl: bench.lasting(4), loopWait: .seconds(1), retryTimeout: .seconds(5)))
         let granted = bench.lasting(4)
         #expect(await a.renewLeader(by: bench.soon()) == .held(for: granted))
         #expect(await a.publishMember(["state": "running"], by: bench.soon()).isWritten)

@@ -60,6 +60,6 @@ import Testing
     }
 }
 
-extension LeaderKeyAnswer {
+extension LeaderLockResponse {
     var isUnknown: Bool { if case .unknown = self { true } else { false } }
 }

@@ -13,7 +13,7 @@ import Testing
     private static let before = SyncState(leader: "a", quorum: 1, standbys: ["b", "c"])
     private static let after = SyncState(leader: "b", quorum: 0, standbys: [])
 
-    private func version(_ store: any ConfigurationStore, _ bench: StoreBench) async throws -> KeyVersion {
+    private func version(_ store: any DCSClient, _ bench: StoreBench) async throws -> KeyVersion {
         try #require(try await store.readNewest(by: bench.soon()).sync.version)
     }
 
@@ -63,16 +63,16 @@ import Testing
         #expect(seen.successors.with(nil) == list && seen.sync.isEmpty)
         let old = try #require(seen.successors.version)
         #expect(await a.writeSuccessors(list, ifVersion: old, by: bench.soon()).isWritten)
-        #expect(await b.succeed("a", writing: own, ifVersion: old, by: bench.soon()).outcome == .lostTo(nil))
+        #expect(await b.takeOver(from: "a", writing: own, ifVersion: old, by: bench.soon()).outcome == .lostTo(nil))
         let newest = try #require(try await b.readNewest(by: bench.soon()).successors.version)
-        #expect(await b.succeed("a", writing: own, ifVersion: newest, by: bench.soon()).isHeld)
+        #expect(await b.takeOver(from: "a", writing: own, ifVersion: newest, by: bench.soon()).isHeld)
         let cluster = try await a.readNewest(by: bench.soon())
         #expect(cluster.leader?.name == "b" && cluster.successors.with(nil) == own && cluster.sync.isEmpty)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo("b"))
         #expect(await a.writeSuccessors(list, ifVersion: newest, by: bench.soon()) == .conflict)
         // Where the two writes are not one, the key stays with a member that was elected between them.
-        if !a.abilities.contains(.transactions), let version = cluster.successors.version {
-            #expect(await !a.succeed("c", writing: list, ifVersion: version, by: bench.soon()).isHeld)
+        if !a.capabilities.contains(.transactions), let version = cluster.successors.version {
+            #expect(await !a.takeOver(from: "c", writing: list, ifVersion: version, by: bench.soon()).isHeld)
             #expect(await b.renewLeader(by: bench.soon()).isHeld)
         }
         await a.close()
@@ -85,7 +85,7 @@ import Testing
         #expect(await a.acquireLeader(by: bench.soon()).isHeld)
         #expect(await a.writeSync(Self.before, ifVersion: nil, by: bench.soon()).isWritten)
         let version = try await version(a, bench)
-        let answers = try await withThrowingTaskGroup(of: LeaderKeyAnswer.self) { group in
+        let answers = try await withThrowingTaskGroup(of: LeaderLockResponse.self) { group in
             for name in ["b", "c", "d", "e"] as [MemberName] {
                 let store = try await bench.store(name)
                 group.addTask {
@@ -95,7 +95,7 @@ import Testing
                     return answer
                 }
             }
-            return try await group.reduce(into: [LeaderKeyAnswer]()) { $0.append($1) }
+            return try await group.reduce(into: [LeaderLockResponse]()) { $0.append($1) }
         }
         #expect(answers.count { $0.isHeld } == 1, "\(answers)")
         let cluster = try await a.readNewest(by: bench.soon())

@@ -18,7 +18,7 @@ import Testing
     private func probe(
         _ server: KubernetesTestServer, within seconds: Int = 60,
         _ change: (inout KubernetesSettings) -> Void = { _ in }
-    ) async throws -> StoreProbe.Rights {
+    ) async throws -> DCSProbe.PermissionReport {
         let file = "\(server.folder)/kubeconfig"
         try AtomicFile.write(FilePath(file), server.kubeconfig(of: "patronidemo-0"))
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
@@ -31,8 +31,8 @@ import Testing
             restAPI: RestAPISettings(listen: local, connectAddress: local),
             postgres: PostgresSettings(
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
-            store: .kubernetes(settings))
-        return await StoreProbe.rights(
+            dcs: .kubernetes(settings))
+        return await DCSProbe.checkPermissions(
             configuration, time: time, by: time.now + .seconds(seconds), environment: ["KUBECONFIG": file])
     }
 
@@ -49,7 +49,7 @@ import Testing
                     Issue.record("\(rights)")
                     return
                 }
-                #expect(missing.isEmpty, "endpoints \(usesEndpoints), \(leader): \(missing.map(\.words))")
+                #expect(missing.isEmpty, "endpoints \(usesEndpoints), \(leader): \(missing.map(\.displayText))")
                 #expect(all.count >= 10)
                 #expect(account == KubernetesAccount(namespace: server.namespace, name: server.cluster))
             }
@@ -67,9 +67,9 @@ import Testing
             Issue.record("\(rights)")
             return
         }
-        #expect(missing.map(\.words) == ["patch pods in patroni-lab", "get endpoints/kubernetes in default"])
-        #expect(missing.map { $0.need == .always } == [true, false])
-        let manifest = KubernetesRight.manifest(granting: missing, to: account)
+        #expect(missing.map(\.displayText) == ["patch pods in patroni-lab", "get endpoints/kubernetes in default"])
+        #expect(missing.map { $0.necessity == .always } == [true, false])
+        let manifest = KubernetesPermission.manifest(granting: missing, to: account)
         let objects = try manifest.split(separator: "---\n").map { try YAML.parse(String($0)) }
         #expect(objects.compactMap { $0["kind"]?.string } == ["Role", "RoleBinding", "Role", "RoleBinding"])
         #expect(

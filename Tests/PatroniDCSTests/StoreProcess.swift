@@ -48,7 +48,7 @@ struct StoreProcess {
                 return stat.split(separator: ") ").last?.first == "T"
             }
             if isStopped { return }
-            OwnThread.pause(.milliseconds(1))
+            DedicatedThread.pause(.milliseconds(1))
         }
     }
 }
@@ -59,4 +59,4 @@ func temporaryDirectory(_ what: String) throws -> String {
     return String(decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
 }
 
-func freePort() throws -> Int { Int(try #require(Machine.freePort())) }
+func freePort() throws -> Int { Int(try #require(SystemInfo.freePort())) }

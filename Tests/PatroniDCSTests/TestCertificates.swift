@@ -12,7 +12,7 @@ struct TestCertificates: Sendable {
 
     init(in directory: String) async throws {
         self.directory = directory
-        let openssl = try #require(Machine.findProgram("openssl"), "openssl is missing")
+        let openssl = try #require(SystemInfo.findExecutable("openssl"), "openssl is missing")
         let script = """
             cd \(directory) && exec >/dev/null 2>&1
             new="-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
@@ -37,7 +37,7 @@ struct TestCertificates: Sendable {
 
     var clientSettings: ClientTLSSettings {
         var tls = ClientTLSSettings()
-        tls.authorities = FilePath(directory + "/ca.crt")
+        tls.caFile = FilePath(directory + "/ca.crt")
         tls.identity = TLSIdentity(
             certificateFile: FilePath(directory + "/client.crt"), keyFile: FilePath(directory + "/client.enc"),
             keyPassword: "secret")

@@ -15,7 +15,7 @@ struct ZooKeeperRightsTests {
     private static let (read, create, all): (Int32, Int32, Int32) = (1, 4, 31)
 
     /// An administrator nobody can be, and what everybody may do.
-    private static func close(_ path: String, leaving rights: Int32, _ line: ZooKeeperLine) async throws {
+    private static func close(_ path: String, leaving rights: Int32, _ line: ZooKeeperChannel) async throws {
         var message = RecordWriter()
         message.int(1)
         // setACL
@@ -30,7 +30,7 @@ struct ZooKeeperRightsTests {
             message.text(name)
         }
         message.int(-1)
-        let answer = try await line.ask([message.bytes], by: SystemTime().now + .seconds(60))[0]
+        let answer = try await line.exchange([message.bytes], by: SystemTime().now + .seconds(60))[0]
         var reader = RecordReader(answer)
         _ = (try reader.int(), try reader.long())
         #expect(try reader.int() == 0)
@@ -40,11 +40,11 @@ struct ZooKeeperRightsTests {
         let bench = try await StoreBench(.zookeeper, ownServers: 1)
         let servers = try #require(bench.zookeeper)
         let time = SystemTime()
-        let line = try await ZooKeeperLine.open(
+        let line = try await ZooKeeperChannel.open(
             to: servers.endpoints[0], MessageConnector(tls: nil), by: time.now + .seconds(60), time: time)
         let admin = try #require(
             try await ZooKeeperConnection.open(line, nil, ttl: .seconds(60), servers.settings, by: bench.soon()))
-        let made = try await admin.ask([.change([.create("/service", "", isEphemeral: false)])], by: bench.soon())
+        let made = try await admin.send([.change([.create("/service", "", isEphemeral: false)])], by: bench.soon())
         #expect(made[0].error == 0)
         try await Self.close("/service", leaving: Self.create, line)
         try await Self.close("/", leaving: 0, line)
@@ -57,6 +57,6 @@ struct ZooKeeperRightsTests {
         #expect(try await store.readNewest(by: bench.soon()).leader?.name == "a")
         #expect(await store.releaseLeader(position: LSN(7), by: bench.soon()).isWritten)
         await store.close()
-        await admin.leave(by: bench.soon())
+        await admin.closeSession(by: bench.soon())
     }
 }

@@ -18,7 +18,7 @@ final class ZooKeeperServers: Sendable {
 
     static let library = "/usr/share/java/zookeeper.jar"
     /// Nil where Debian's package isn't installed.
-    static let java = FileReading.exists(FilePath(library)) ? Machine.findProgram("java") : nil
+    static let java = FileReading.exists(FilePath(library)) ? SystemInfo.findExecutable("java") : nil
 
     let endpoints: [Endpoint]
     let certificates: TestCertificates?
@@ -105,10 +105,10 @@ final class ZooKeeperServers: Sendable {
         let end = time.now + .seconds(100)
         while time.now < end {
             let soon = time.now + .seconds(10)
-            if let line = try? await ZooKeeperLine.open(to: endpoint, connector, by: soon, time: time),
+            if let line = try? await ZooKeeperChannel.open(to: endpoint, connector, by: soon, time: time),
                 let connection = try? await ZooKeeperConnection.open(line, nil, ttl: .seconds(10), settings, by: soon)
             {
-                return await connection.leave(by: soon)
+                return await connection.closeSession(by: soon)
             }
             try await Task.sleep(for: .milliseconds(50))
         }

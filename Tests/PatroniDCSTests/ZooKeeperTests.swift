@@ -21,7 +21,7 @@ import Testing
     private func stranger(_ servers: ZooKeeperServers, ttl: Duration = .seconds(60)) async throws -> ZooKeeperConnection
     {
         let time = SystemTime()
-        let line = try await ZooKeeperLine.open(
+        let line = try await ZooKeeperChannel.open(
             to: servers.endpoints[0], MessageConnector(tls: servers.certificates?.clientSettings),
             by: time.now + .seconds(60),
             time: time)
@@ -39,23 +39,23 @@ import Testing
 
         // As Patroni does it: an ephemeral node that must not be there yet.
         let take = ZooKeeperRequest.change([.create("\(folder)/leader", "theirs", isEphemeral: true)])
-        #expect(try await theirs.ask([take], by: bench.soon())[0].error == 0)
+        #expect(try await theirs.send([take], by: bench.soon())[0].error == 0)
         #expect(await ours.acquireLeader(by: bench.soon()) == .lostTo("theirs"))
-        await theirs.leave(by: bench.soon())
+        await theirs.closeSession(by: bench.soon())
         #expect(try await bench.sees(ours) { $0.leader == nil })
 
         #expect(await ours.acquireLeader(by: bench.soon()).outcome == .held)
         let others = try await stranger(ZooKeeperServers.shared.value)
-        #expect(try await others.ask([take], by: bench.soon())[0].error == ZooKeeperError.exists.rawValue)
-        let leader = try await others.ask([.value("\(folder)/leader")], by: bench.soon())[0]
+        #expect(try await others.send([take], by: bench.soon())[0].error == ZooKeeperError.exists.rawValue)
+        let leader = try await others.send([.value("\(folder)/leader")], by: bench.soon())[0]
         #expect(leader.value == "ours")
         #expect(leader.state?.owner != 0)
         #expect(leader.state?.version == 0)
         let config = await ours.writeConfiguration(["ttl": 30], ifVersion: nil, by: bench.soon())
-        let written = try await others.ask([.value("\(folder)/config")], by: bench.soon())[0]
+        let written = try await others.send([.value("\(folder)/config")], by: bench.soon())[0]
         #expect(config == .written(KeyVersion(try #require(written.state).written)))
         #expect(written.state?.owner == 0)
-        await others.leave(by: bench.soon())
+        await others.closeSession(by: bench.soon())
         await ours.close()
     }
 
@@ -67,7 +67,7 @@ import Testing
         func made(_ value: JSONObject) async throws -> Int64? {
             #expect(await ours.publishMember(value, by: bench.soon()).isWritten)
             let path = "/service/\(bench.scope)/members/a"
-            return try await theirs.ask([.state(path)], by: bench.soon())[0].state?.created
+            return try await theirs.send([.state(path)], by: bench.soon())[0].state?.created
         }
         let first = try await made(["state": "running", "xlog_location": 1])
         #expect(first != nil)
@@ -75,7 +75,7 @@ import Testing
         let second = try await made(["state": "stopped", "xlog_location": 2])
         #expect(second != first)
         #expect(try await made(["state": "stopped", "xlog_location": 2, "tags": ["nosync": true]]) != second)
-        await theirs.leave(by: bench.soon())
+        await theirs.closeSession(by: bench.soon())
         await ours.close()
     }
 
@@ -86,15 +86,15 @@ import Testing
         let folder = "/service/\(bench.scope)"
         let before = try await bench.store("a")
         #expect(await before.acquireLeader(by: bench.soon()).outcome == .held)
-        let seen = try await theirs.ask([.state(folder), .state("\(folder)/leader")], by: bench.soon())
-        let creations = try #require(seen[0].state).creations
+        let seen = try await theirs.send([.state(folder), .state("\(folder)/leader")], by: bench.soon())
+        let creations = try #require(seen[0].state).childCreations
         func replace(_ name: String, after creations: Int64) async throws -> Int32 {
             let changes: [ZooKeeperChange] = [
-                .createNumbered("\(folder)/turn-"), .delete("\(folder)/turn-\(Int(creations).padded(10))", version: -1),
+                .createSequential("\(folder)/turn-"), .delete("\(folder)/turn-\(Int(creations).padded(10))", version: -1),
                 .check("\(folder)/leader", version: 0), .delete("\(folder)/leader", version: 0),
                 .create("\(folder)/leader", name, isEphemeral: true),
             ]
-            return try await theirs.ask([.change(changes)], by: bench.soon())[0].error
+            return try await theirs.send([.change(changes)], by: bench.soon())[0].error
         }
         #expect(try await replace("b", after: creations) == 0)
         // The same version, another node.
@@ -102,7 +102,7 @@ import Testing
         #expect(try await bench.sees(before) { $0.leader?.name == "b" })
         #expect(await before.renewLeader(by: bench.soon()) == .lostTo("b"))
         #expect(await before.releaseLeader(position: nil, by: bench.soon()) == .conflict)
-        await theirs.leave(by: bench.soon())
+        await theirs.closeSession(by: bench.soon())
         await before.close()
     }
 
@@ -154,9 +154,9 @@ import Testing
         let bench = try await StoreBench(.zookeeper)
         var settings = servers.settings
         settings.root = "/databases/\(bench.scope)"
-        settings.logins = [.init(scheme: "digest", secret: "a:secret")]
+        settings.authData = [.init(scheme: "digest", secret: "a:secret")]
         // What the server makes of the login, whatever that is.
-        settings.grants = [.init(rights: 31, scheme: "auth", name: "")]
+        settings.grants = [.init(permissions: 31, scheme: "auth", name: "")]
         let a = try await bench.store("a", .zookeeper(settings))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.publishMember(["state": "running"], by: bench.soon()).isWritten)
@@ -164,8 +164,8 @@ import Testing
 
         let stranger = try await stranger(servers)
         let path = "\(settings.root)/service/\(bench.scope)/leader"
-        await #expect(throws: RequestFailure.self) { _ = try await stranger.ask([.value(path)], by: bench.soon()) }
-        settings.logins = []
+        await #expect(throws: RequestFailure.self) { _ = try await stranger.send([.value(path)], by: bench.soon()) }
+        settings.authData = []
         settings.grants = [.everybody]
         let nobody = try await bench.store("b", .zookeeper(settings))
         guard case .unknown(let failure) = await nobody.acquireLeader(by: bench.soon()) else {
@@ -174,7 +174,7 @@ import Testing
         }
         #expect(failure.kind == .denied)
         #expect(failure.explanation.contains("auth_data"))
-        settings.logins = [.init(scheme: "digest", secret: "a:secret")]
+        settings.authData = [.init(scheme: "digest", secret: "a:secret")]
         let b = try await bench.store("b", .zookeeper(settings))
         #expect(await b.acquireLeader(by: bench.soon()) == .lostTo("a"))
         for store in [a, b, nobody] { await store.close() }
@@ -184,20 +184,20 @@ import Testing
         let servers = try await ZooKeeperServers(usesTLS: true)
         let bench = try await StoreBench(.zookeeper)
         var settings = servers.settings
-        settings.grants = [.init(rights: 31, scheme: "x509", name: "CN=client")]
+        settings.grants = [.init(permissions: 31, scheme: "x509", name: "CN=client")]
         let a = try await bench.store("a", .zookeeper(settings))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
         settings.tls.identity = nil
         let nameless = try await bench.store("b", .zookeeper(settings))
-        await #expect(throws: StoreFailure.self) { _ = try await nameless.readCluster(by: bench.briefly(1)) }
+        await #expect(throws: DCSError.self) { _ = try await nameless.readCluster(by: bench.briefly(1)) }
         settings = servers.settings
-        settings.tls.authorities = nil
+        settings.tls.caFile = nil
         let suspicious = try await bench.store("b", .zookeeper(settings))
-        await #expect(throws: StoreFailure.self) { _ = try await suspicious.readCluster(by: bench.briefly(1)) }
-        settings.tls.authorities = "/nowhere"
+        await #expect(throws: DCSError.self) { _ = try await suspicious.readCluster(by: bench.briefly(1)) }
+        settings.tls.caFile = "/nowhere"
         let wrong = settings
-        await #expect(throws: StoreFailure.self) { _ = try await bench.store("b", .zookeeper(wrong)) }
+        await #expect(throws: DCSError.self) { _ = try await bench.store("b", .zookeeper(wrong)) }
         for store in [a, nameless, suspicious] { await store.close() }
     }
 }

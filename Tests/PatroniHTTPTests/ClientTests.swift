@@ -135,7 +135,7 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
 
     @Test func aMissingCertificateFileIsNamed() {
         var tls = ClientTLSSettings()
-        tls.authorities = "/nonexistent/ca.pem"
+        tls.caFile = "/nonexistent/ca.pem"
         let failure = #expect(throws: HTTPFailure.self) { _ = try HTTPTransport(tls: tls) }
         #expect(failure?.description.contains("/nonexistent/ca.pem") == true)
     }

@@ -20,7 +20,7 @@ import Testing
             settings.tls.identity = TLSIdentity(
                 certificateFile: FilePath("\(folder)/own.crt"), keyFile: FilePath("\(folder)/own.key"))
             if login { settings.credentials = Credentials(username: "u", password: "p") }
-            return NamedCertificate.warning(.etcd3(settings))
+            return EtcdCommonNameCheck.warning(.etcd3(settings))
         }
         let found = try #require(try warning(subject: "/O=shop/CN=pg1"))
         #expect(found.contains("has the common name pg1: "), "\(found)")

@@ -24,7 +24,7 @@ final class EchoHandler: RequestHandler {
 
     func release() { isReleased.withLock { $0 = true } }
 
-    func answer(_ request: ServerRequest) -> ServerResponse? {
+    func immediateResponse(to request: ServerRequest) -> ServerResponse? {
         if request.path == "/bare" { return .bareStatus(200) }
         return request.path.hasPrefix("/at-once") ? echo(request) : nil
     }
@@ -59,7 +59,7 @@ struct Rig {
     ) async throws {
         var options = ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0))
         change(&options)
-        server = HTTPServer(handler: handler, log: Logger(label: "test"), lookingEvery: pause)
+        server = HTTPServer(handler: handler, log: Logger(label: "test"), checkingFilesEvery: pause)
         try await server.apply(options)
         port = await server.port ?? 0
     }

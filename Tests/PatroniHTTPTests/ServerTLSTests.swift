@@ -53,7 +53,7 @@ private final class Certificates {
 
     func server(_ verify: ServerTLSSettings.ClientVerification, _ identity: TLSIdentity) -> ServerTLSSettings {
         var settings = ServerTLSSettings(identity: identity)
-        settings.clientAuthorities = FilePath(path("ca.crt"))
+        settings.clientCAFile = FilePath(path("ca.crt"))
         settings.verifyClient = verify
         return settings
     }
@@ -68,7 +68,7 @@ private final class Certificates {
 
     func client(_ identity: TLSIdentity? = nil) throws -> HTTPTransport {
         var settings = ClientTLSSettings()
-        settings.authorities = FilePath(path("ca.crt"))
+        settings.caFile = FilePath(path("ca.crt"))
         settings.identity = identity
         return try HTTPTransport(tls: settings)
     }
@@ -103,7 +103,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let files = try Certificates()
         let identity = try files.issue("server", names: names)
         var tls = ClientTLSSettings()
-        tls.authorities = FilePath(files.path("ca.crt"))
+        tls.caFile = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             for host in accepted + refused {
                 let client = try HTTPTransport(tls: tls, addresses: [host: "127.0.0.1"])
@@ -123,7 +123,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let files = try Certificates()
         let identity = try files.issue("server")
         var tls = ClientTLSSettings()
-        tls.authorities = FilePath(files.path("ca.crt"))
+        tls.caFile = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             let client = try HTTPTransport(
                 tls: tls, addresses: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
@@ -272,15 +272,15 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let identity = try files.issue("server")
         let mine = try files.issue("client")
         var settings = ClientTLSSettings()
-        settings.authorities = FilePath(files.path("ca.crt"))
+        settings.caFile = FilePath(files.path("ca.crt"))
         settings.identity = mine
-        let client = try HTTPTransport(tls: settings, lookingEvery: .milliseconds(20))
+        let client = try HTTPTransport(tls: settings, checkingFilesEvery: .milliseconds(20))
         try await withServer {
             $0.tls = files.server(.required, identity)
         } _: { old in
             try await withServer {
                 $0.tls = files.server(.required, identity)
-                $0.tls?.clientAuthorities = FilePath(others.path("ca.crt"))
+                $0.tls?.clientCAFile = FilePath(others.path("ca.crt"))
             } _: { new in
                 _ = try await get(client, old.port)
                 await #expect(throws: HTTPFailure.self) { try await get(client, new.port) }
@@ -311,7 +311,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let mine = try files.issue("client")
         try await withServer {
             $0.tls = files.server(.required, identity)
-            $0.tls?.clientAuthorities = nil
+            $0.tls?.clientCAFile = nil
         } _: { rig in
             await #expect(throws: HTTPFailure.self) { try await get(files.client(mine), rig.port) }
         }

@@ -17,13 +17,13 @@ import Testing
     @Test func `the metadata service is asked with a token, and without where there is none`() async throws {
         let identity = ServerResponse.json(200, ["instanceId": "i-1", "region": "eu-central-1", "accountId": "5"])
         let server = PlayedServer(["PUT /latest/api/token": [.text(200, "abc")], Self.document: [identity]])
-        let instance = try await server.run { url in try await InstanceIdentity.ask(url + "/") }
+        let instance = try await server.run { url in try await InstanceIdentity.fetch(url + "/") }
         #expect(instance == InstanceIdentity(id: "i-1", region: "eu-central-1"))
         #expect(server.requests.last == Self.document + " token abc")
         #expect(
-            try await PlayedServer([Self.document: [identity]]).run { try await InstanceIdentity.ask($0) } == instance)
-        await #expect(throws: InstanceIdentity.Unknown.self) {
-            try await PlayedServer([Self.document: [.text(200, "{}")]]).run { try await InstanceIdentity.ask($0) }
+            try await PlayedServer([Self.document: [identity]]).run { try await InstanceIdentity.fetch($0) } == instance)
+        await #expect(throws: InstanceIdentity.LookupError.self) {
+            try await PlayedServer([Self.document: [.text(200, "{}")]]).run { try await InstanceIdentity.fetch($0) }
         }
     }
 
@@ -39,7 +39,7 @@ import Testing
             """)
         let tags = AWSTags(
             instance: InstanceIdentity(id: "i-1", region: "eu-central-1"), role: "primary", cluster: "batman",
-            logger: Logger(label: "test"), program: aws)
+            logger: Logger(label: "test"), executable: aws)
         await tags.write()
         let asked = try FileReading.text(FilePath(folder.path + "/asked")).split(separator: "\n").map(String.init)
         let instanceTag =
@@ -58,7 +58,7 @@ import Testing
         [], ["on_reload", "primary", "batman"], ["on_restart", "primary", "batman"], ["on_start", "primary"],
     ])
     func `other words are a mistake`(_ arguments: [String]) async {
-        #expect(await HelperProgram.aws.status(of: arguments) == 1)
+        #expect(await HelperProgram.aws.run(arguments: arguments) == 1)
     }
 }
 

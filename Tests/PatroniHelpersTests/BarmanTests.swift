@@ -16,7 +16,7 @@ import Testing
 
     private func run(_ url: String, _ command: String) async -> Int32 {
         let words = "--api-url \(url) --retry-wait 0 --max-retries 3 \(command)"
-        return await HelperProgram.barman.status(of: words.split(separator: " ").map(String.init))
+        return await HelperProgram.barman.run(arguments: words.split(separator: " ").map(String.init))
     }
 
     private static let recover = "recover --barman-server main --ssh-command ssh --loop-wait 0 --datadir=/data"
@@ -91,9 +91,9 @@ import Testing
     }
 
     @Test func `messages go to a file, and no command is a question for help`() async throws {
-        #expect(await HelperProgram.barman.status(of: ["--api-url", "http://127.0.0.1:1"]) == 255)
-        #expect(await HelperProgram.barman.status(of: ["recover"]) == 2)
-        #expect(await HelperProgram.barman.status(of: ["--help"]) == 0)
+        #expect(await HelperProgram.barman.run(arguments: ["--api-url", "http://127.0.0.1:1"]) == 255)
+        #expect(await HelperProgram.barman.run(arguments: ["recover"]) == 2)
+        #expect(await HelperProgram.barman.run(arguments: ["--help"]) == 0)
         #expect(HelperProgram(startedAs: "/usr/bin/patroni_barman") == .barman)
         #expect(HelperProgram(startedAs: "/usr/bin/patroni") == nil)
     }

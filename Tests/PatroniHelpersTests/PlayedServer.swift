@@ -18,7 +18,7 @@ final class PlayedServer: RequestHandler {
     /// Requests so far, with their bodies.
     var requests: [String] { seen.withLock(\.self) }
 
-    func answer(_ request: ServerRequest) -> ServerResponse? {
+    func immediateResponse(to request: ServerRequest) -> ServerResponse? {
         let key = "\(request.method) \(request.path)"
         let token = request.header("X-aws-ec2-metadata-token").map { " token \($0)" } ?? ""
         seen.withLock {

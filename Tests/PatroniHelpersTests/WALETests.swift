@@ -32,9 +32,9 @@ import Testing
 
     @Test func `both thresholds count`() throws {
         let backup = try WALEBackup(list: "\(Self.names)\nb\t\t10485760\t000000010000000000000002\t0")
-        #expect(backup.isWorthIt(behind: 1_000_000, megabytes: 1, percentage: 30))
-        #expect(!backup.isWorthIt(behind: 1_048_576, megabytes: 1, percentage: 30))
-        #expect(!backup.isWorthIt(behind: 1_000_000, megabytes: 1, percentage: 9))
+        #expect(backup.isWorthRestoring(behind: 1_000_000, megabytes: 1, percentage: 30))
+        #expect(!backup.isWorthRestoring(behind: 1_048_576, megabytes: 1, percentage: 30))
+        #expect(!backup.isWorthRestoring(behind: 1_000_000, megabytes: 1, percentage: 9))
     }
 
     @Test(arguments: [
@@ -45,6 +45,6 @@ import Testing
         "--scope a --datadir b --connstring= --envdir /no/such/folder --role replica",
     ])
     func `what can't work ends with 2`(_ arguments: String) async {
-        #expect(await HelperProgram.walERestore.status(of: arguments.split(separator: " ").map(String.init)) == 2)
+        #expect(await HelperProgram.walERestore.run(arguments: arguments.split(separator: " ").map(String.init)) == 2)
     }
 }

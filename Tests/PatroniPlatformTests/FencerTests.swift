@@ -12,10 +12,10 @@ import Testing
 
     /// A program that PostgreSQL's processes are told by: its name, and where it works.
     func server(in directory: TemporaryDirectory, named name: String = "postgres") throws -> ProcessHandle {
-        let sleep = try #require(Machine.findProgram("sleep"))
+        let sleep = try #require(SystemInfo.findExecutable("sleep"))
         let program = "\(directory.path)/\(name)"
         if !FileReading.exists(FilePath(program)) { #expect(symlinkOrCopy(sleep.string, program)) }
-        let shell = try #require(Machine.findProgram("sh"))
+        let shell = try #require(SystemInfo.findExecutable("sh"))
         return try DetachedProcess.start(
             shell, ["-c", "cd '\(directory.path)' && exec './\(name)' 600"], environment: [:])
     }
@@ -44,19 +44,19 @@ import Testing
         for process in servers + [bystanders[1]] { #expect(await isReady(process, as: "postgres")) }
         #expect(await isReady(bystanders[0], as: "less"))
         let (fencer, earlier) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(mine.path))))
-        defer { fencer.end() }
+        defer { fencer.terminate() }
         #expect(earlier == nil)
         // Prolonged: the first deadline is none any more.
-        fencer.limit(to: time.now + .milliseconds(300))
+        fencer.setDeadline(time.now + .milliseconds(300))
         let deadline = time.now + .milliseconds(900)
-        fencer.limit(to: deadline)
+        fencer.setDeadline(deadline)
         for process in servers { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
         #expect(time.now >= deadline)
         // It tells when nothing is left.
         let end = time.now + .seconds(30)
-        while fencer.strike == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(fencer.strike?.processes == 2)
-        #expect(fencer.strike.map { $0.at >= deadline } == true)
+        while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        #expect(fencer.lastKill?.processCount == 2)
+        #expect(fencer.lastKill.map { $0.at >= deadline } == true)
         for process in bystanders {
             #expect(!process.hasExited)
             _ = try process.send(SIGKILL)
@@ -68,12 +68,12 @@ import Testing
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
-        defer { fencer.end() }
-        fencer.limit(to: time.now + .milliseconds(50))
-        fencer.limit(to: nil)
+        defer { fencer.terminate() }
+        fencer.setDeadline(time.now + .milliseconds(50))
+        fencer.setDeadline(nil)
         #expect(await process.waitForExit(by: time.now + .milliseconds(300)) == false)
-        fencer.limit(to: time.now + .seconds(1000))
-        fencer.limit(to: time.now + .milliseconds(50))
+        fencer.setDeadline(time.now + .seconds(1000))
+        fencer.setDeadline(time.now + .milliseconds(50))
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
     }
 
@@ -86,31 +86,31 @@ import Testing
         // It is found by its name, which it gives itself.
         let begun = try #require(ProcessHandle(pid: first.pid))
         #expect(await isReady(begun, as: "patroni-fencer"))
-        first.limit(to: time.now + .milliseconds(600))
+        first.setDeadline(time.now + .milliseconds(600))
         let (second, none) = try Fencer.start(guarding: path)
         #expect(none == nil)
         #expect(second.deadline == first.deadline)
         let end = time.now + .seconds(30)
-        while !first.hasEnded, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(first.hasEnded)
+        while !first.hasExited, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        #expect(first.hasExited)
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
-        while second.strike == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        while second.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
         let (third, strike) = try Fencer.start(guarding: path)
-        #expect(strike?.processes == 1)
+        #expect(strike?.processCount == 1)
         // What was started since has nothing to do with a lease that is long over.
         #expect(third.deadline == nil)
-        third.end()
+        third.terminate()
     }
 
     @Test func `one that has struck strikes again after the next lease`() async throws {
         let directory = try TemporaryDirectory()
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
-        defer { fencer.end() }
+        defer { fencer.terminate() }
         // The agent was late, not gone: it renews its lease without having given it up.
         for _ in 1...2 {
             let process = try server(in: directory)
             #expect(await isReady(process, as: "postgres"))
-            fencer.limit(to: time.now + .milliseconds(50))
+            fencer.setDeadline(time.now + .milliseconds(50))
             #expect(await process.waitForExit(by: time.now + .seconds(30)))
             // It has gone to sleep again.
             await time.sleep(until: time.now + .milliseconds(100))
@@ -123,14 +123,14 @@ import Testing
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
         let (first, _) = try Fencer.start(guarding: path)
-        first.limit(to: time.now)
+        first.setDeadline(time.now)
         let end = time.now + .seconds(30)
-        while first.strike == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(first.strike?.processes == 1)
-        first.forgetStrike()
-        #expect(first.strike == nil)
+        while first.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        #expect(first.lastKill?.processCount == 1)
+        first.clearLastKill()
+        #expect(first.lastKill == nil)
         let (second, earlier) = try Fencer.start(guarding: path)
-        defer { second.end() }
+        defer { second.terminate() }
         #expect(earlier == nil)
         #expect(second.deadline == nil)
     }
@@ -142,14 +142,14 @@ import Testing
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
-        defer { fencer.end() }
-        fencer.limit(to: time.now + .seconds(1000))
+        defer { fencer.terminate() }
+        fencer.setDeadline(time.now + .seconds(1000))
         // Awake, it leaves that to the agent.
-        fencer.expectHold(from: time.now + .milliseconds(50))
+        fencer.expectSuspension(from: time.now + .milliseconds(50))
         #expect(await process.waitForExit(by: time.now + .milliseconds(300)) == false)
         // A machine that stood still: the agent had no chance.
         let begun = try #require(ProcessHandle(pid: fencer.pid))
-        fencer.expectHold(from: time.now + .milliseconds(200))
+        fencer.expectSuspension(from: time.now + .milliseconds(200))
         _ = try begun.send(SIGSTOP)
         await time.sleep(until: time.now + .seconds(1))
         #expect(!process.hasExited)
@@ -159,7 +159,7 @@ import Testing
 
     /// A server that has another name, works in another place, and has two children.
     private func disguisedServer() async throws -> (postmaster: ProcessHandle, children: [ProcessHandle]) {
-        let shell = try #require(Machine.findProgram("sh"))
+        let shell = try #require(SystemInfo.findExecutable("sh"))
         let server = try DetachedProcess.start(
             shell, ["-c", "cd /; sleep 600 & sleep 600 & wait"], environment: EnvironmentVariables.current)
         let end = time.now + .seconds(30)
@@ -184,25 +184,25 @@ import Testing
         let (other, others) = try await disguisedServer()
         #expect(children.count == 2 && others.count == 2)
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
-        defer { fencer.end() }
+        defer { fencer.terminate() }
         #expect(fencer.seesServer == nil)
-        fencer.guards(server)
+        fencer.setPostmaster(server)
         #expect(await answer(of: fencer) == true)
-        fencer.limit(to: time.now + .milliseconds(50))
+        fencer.setDeadline(time.now + .milliseconds(50))
         for process in [server] + children { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
         for process in [other] + others {
             #expect(!process.hasExited)
             _ = try process.send(SIGKILL)
         }
         let end = time.now + .seconds(30)
-        while fencer.strike == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(fencer.strike?.processes == 3)
+        while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        #expect(fencer.lastKill?.processCount == 3)
     }
 
     @Test func `a server of another name that it was not told of is known by the titles of its children`() async throws
     {
         let directory = try TemporaryDirectory()
-        let shell = try #require(Machine.findProgram("bash"))
+        let shell = try #require(SystemInfo.findExecutable("bash"))
         let server = try DetachedProcess.start(
             shell, ["-c", "cd '\(directory.path)'; (exec -a 'postgres: walwriter ' sleep 600) & wait"],
             environment: EnvironmentVariables.current)
@@ -211,8 +211,8 @@ import Testing
         while child() == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
         let writer = try #require(child().flatMap { ProcessHandle(pid: $0.pid) })
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
-        defer { fencer.end() }
-        fencer.limit(to: time.now)
+        defer { fencer.terminate() }
+        fencer.setDeadline(time.now)
         for process in [server, writer] { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
     }
 
@@ -220,10 +220,10 @@ import Testing
         let directory = try TemporaryDirectory()
         let (stranger, children) = try await disguisedServer()
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
-        defer { fencer.end() }
-        fencer.guards(SharedPage.Server(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
+        defer { fencer.terminate() }
+        fencer.setPostmaster(FencerSharedMemory.Server(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
-        fencer.limit(to: time.now)
+        fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))
         for process in [stranger] + children {
             #expect(!process.hasExited)
@@ -239,18 +239,18 @@ import Testing
         #expect(await answer(of: first) == true)
         let begun = try #require(ProcessHandle(pid: first.pid))
         #expect(await isReady(begun, as: "patroni-fencer"))
-        first.limit(to: time.now + .seconds(1000))
+        first.setDeadline(time.now + .seconds(1000))
         let (second, _) = try Fencer.start(guarding: path)
-        defer { second.end() }
+        defer { second.terminate() }
         #expect(await answer(of: second) == true)
-        second.limit(to: time.now)
+        second.setDeadline(time.now)
         for process in [server] + children { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
     }
 
     @Test func `it needs next to no memory`() async throws {
         let directory = try TemporaryDirectory()
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
-        defer { fencer.end() }
+        defer { fencer.terminate() }
         let end = time.now + .seconds(30)
         while true {
             let text = (try? FileReading.text(FilePath("/proc/\(fencer.pid)/smaps_rollup"))) ?? ""

@@ -50,7 +50,7 @@ import Testing
         try AtomicFile.write(FilePath(path + "/tree/a/b/file"), "x")
         #expect(symlink(path + "/outside", path + "/tree/a/link") == 0)
         #expect(symlink(path + "/nowhere", path + "/tree/dangling") == 0)
-        try FileTree.empty(FilePath(path + "/tree"))
+        try FileTree.removeContents(FilePath(path + "/tree"))
         #expect(try FileReading.names(in: FilePath(path + "/tree")).isEmpty)
         try FileTree.remove(FilePath(path + "/tree"))
         try FileTree.remove(FilePath(path + "/tree"))
@@ -83,7 +83,7 @@ import Testing
         #expect(try FileReading.kind(FilePath(path + "/link")) == .file)
         #expect(try FileReading.kind(FilePath(path + "/link"), followsLinks: false) == .link)
         #expect(try FileReading.kind(FilePath(path + "/none")) == nil)
-        #expect(FileReading.link(FilePath(path + "/link")) == "file")
+        #expect(FileReading.linkTarget(FilePath(path + "/link")) == "file")
         #expect(FileReading.realPath(FilePath(path + "/link")) == FileReading.realPath(FilePath(path + "/file")))
     }
 
@@ -92,10 +92,10 @@ import Testing
         #expect(user.id == geteuid())
         #expect(SystemUser.named(user.name) == user)
         #expect(SystemUser.named("no such user") == nil)
-        #expect(!Machine.hostName.isEmpty)
-        #expect(Machine.findProgram("sh")?.ends(with: "sh") == true)
-        #expect(Machine.findProgram("no-such-program") == nil)
-        let port = try #require(Machine.freePort())
-        #expect(Machine.isPortFree(port))
+        #expect(!SystemInfo.hostName.isEmpty)
+        #expect(SystemInfo.findExecutable("sh")?.ends(with: "sh") == true)
+        #expect(SystemInfo.findExecutable("no-such-program") == nil)
+        let port = try #require(SystemInfo.freePort())
+        #expect(SystemInfo.isPortFree(port))
     }
 }

@@ -16,13 +16,13 @@ import Testing
 
     /// A file in a directory of its own, which goes afterwards.
     private func withFile(
-        size: Int = 1000, _ body: (LineFile, String, Heard) throws -> Void
+        size: Int = 1000, _ body: (RotatingLineFile, String, Heard) throws -> Void
     ) throws {
         var template = Array("/tmp/lines-XXXXXX".utf8CString)
         let directory = String(cString: try #require(mkdtemp(&template)))
         let heard = Heard()
         let path = "\(directory)/record"
-        let file = LineFile(.init(path: FilePath(path), size: size)) { problem in
+        let file = RotatingLineFile(.init(path: FilePath(path), size: size)) { problem in
             heard.problems.withLock { $0.append(problem) }
         }
         defer {
@@ -32,7 +32,7 @@ import Testing
         try body(file, path, heard)
     }
 
-    private func put(_ file: LineFile, _ lines: String...) {
+    private func put(_ file: RotatingLineFile, _ lines: String...) {
         for line in lines { file.write { line } }
         file.flush(by: SystemTime().now + .seconds(100))
     }
@@ -69,16 +69,16 @@ import Testing
 
     @Test func `a place that can't be written is told once, and again after it worked`() throws {
         try withFile { file, path, heard in
-            file.use(.init(path: "/proc/nowhere/record", size: 1000))
+            file.setDestination(.init(path: "/proc/nowhere/record", size: 1000))
             put(file, "lost")
             put(file, "lost", "too")
             #expect(heard.all.count == 1)
             #expect(heard.all.first?.contains("/proc/nowhere/record") == true)
-            file.use(.init(path: FilePath(path), size: 1000))
+            file.setDestination(.init(path: FilePath(path), size: 1000))
             put(file, "kept")
             let text3 = try FileReading.text(FilePath(path))
             #expect(text3 == "kept\n")
-            file.use(.init(path: "/dev/full", size: 1000))
+            file.setDestination(.init(path: "/dev/full", size: 1000))
             put(file, "lost")
             #expect(heard.all.count == 2)
         }
@@ -97,7 +97,7 @@ import Testing
 
     @Test func `switched off, it writes nothing and makes no line`() throws {
         try withFile { file, path, _ in
-            file.use(nil)
+            file.setDestination(nil)
             file.write {
                 Issue.record("a line was made for nobody")
                 return nil
@@ -129,11 +129,11 @@ import Testing
     @Test func `the end of a file is read, however long it is`() throws {
         try withFile { _, path, _ in
             try AtomicFile.write(FilePath(path), String(repeating: "0123456789", count: 1000))
-            let text5 = try FileReading.end(of: FilePath(path), atMost: 5)
+            let text5 = try FileReading.tail(of: FilePath(path), atMost: 5)
             #expect(text5 == Array("56789".utf8))
-            let text6 = try FileReading.end(of: FilePath(path), atMost: 20_000)
+            let text6 = try FileReading.tail(of: FilePath(path), atMost: 20_000)
             #expect(text6.count == 10_000)
-            #expect(throws: FileError.self) { try FileReading.end(of: FilePath(path + ".none"), atMost: 5) }
+            #expect(throws: FileError.self) { try FileReading.tail(of: FilePath(path + ".none"), atMost: 5) }
         }
     }
 }

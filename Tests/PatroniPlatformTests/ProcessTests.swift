@@ -14,7 +14,7 @@ import Testing
     let time = SystemTime()
 
     func start(_ words: String...) throws -> ProcessHandle {
-        let executable = try #require(Machine.findProgram(words[0]))
+        let executable = try #require(SystemInfo.findExecutable(words[0]))
         return try DetachedProcess.start(executable, Array(words.dropFirst()), environment: ["A": "b"])
     }
 
@@ -108,13 +108,13 @@ import Testing
     }
 
     @Test func `our own entry is right`() throws {
-        let entry = try #require(ProcessTable.entry(Machine.processID))
+        let entry = try #require(ProcessTable.entry(SystemInfo.processID))
         #expect(entry.isAlive)
-        #expect(entry.parent == Machine.parentProcessID)
+        #expect(entry.parent == SystemInfo.parentProcessID)
         let started = try #require(ProcessTable.startTime(of: entry))
         #expect(started < time.wallTime + .seconds(2))
         #expect(started + .seconds(3600) > time.wallTime)
-        #expect(ProcessTable.workingDirectory(of: Machine.processID) != nil)
+        #expect(ProcessTable.workingDirectory(of: SystemInfo.processID) != nil)
     }
 
     @Test func `an executor runs an actor's work one after the other, and not on the pool`() async {
@@ -127,7 +127,7 @@ import Testing
     }
 
     @Test func `threads for blocking calls are as many as are needed, and end`() async {
-        let threads = BlockingThreads(patience: .milliseconds(50))
+        let threads = BlockingThreadPool(timeout: .milliseconds(50))
         let gate = DispatchSemaphore(value: 0)
         let done = Mutex(0)
         for _ in 0..<5 {

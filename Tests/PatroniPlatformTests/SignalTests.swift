@@ -9,18 +9,18 @@ import Testing
     @Test func `signals arrive in order, until nobody listens`() async throws {
         var received: [ProcessSignal] = []
         let stream = try SignalStream.start([.hangUp, .userOne])
-        kill(Machine.processID, SIGHUP)
+        kill(SystemInfo.processID, SIGHUP)
         for await signal in stream {
             received.append(signal)
             if signal == .userOne { break }
-            kill(Machine.processID, SIGUSR1)
+            kill(SystemInfo.processID, SIGUSR1)
         }
         #expect(received == [.hangUp, .userOne])
     }
 
     @Test func `programs we start get the default action`() async throws {
         let stream = try SignalStream.start([.userTwo])
-        let program = try #require(Machine.findProgram("sleep"))
+        let program = try #require(SystemInfo.findExecutable("sleep"))
         let process = try DetachedProcess.start(program, ["60"], environment: [:])
         #expect(try process.send(SIGUSR2))
         await process.waitForExit()
@@ -68,21 +68,21 @@ import Testing
         }
     }
 
-    @Test(arguments: ["/tmp/patroni-notify-\(Machine.processID)", "@patroni-notify-\(Machine.processID)"])
+    @Test(arguments: ["/tmp/patroni-notify-\(SystemInfo.processID)", "@patroni-notify-\(SystemInfo.processID)"])
     func `messages arrive one by one, none is lost while nobody reads`(_ name: String) throws {
         let listener = try Listener(name)
         let manager = try #require(
             ServiceManager(environment: ["NOTIFY_SOCKET": name, "WATCHDOG_USEC": "3000000", "WATCHDOG_PID": "1"]))
         // The watchdog is another process's.
-        #expect(manager.watchdog == nil)
-        manager.tell("READY=1")
+        #expect(manager.watchdogTimeout == nil)
+        manager.notify("READY=1")
         #expect(listener.next() == "READY=1")
         let limit = try FileReading.text("/proc/sys/net/unix/max_dgram_qlen")
         let count = try #require(Int(limit.prefix { $0.isNumber })) + 6
-        for number in 0..<count { manager.tell("\(number)") }
+        for number in 0..<count { manager.notify("\(number)") }
         let first = listener.all()
         #expect(first.count < count)
-        manager.tell("end")
+        manager.notify("end")
         #expect(first + listener.all() == (0..<count).map { "\($0)" } + ["end"])
     }
 
@@ -90,7 +90,7 @@ import Testing
         #expect(ServiceManager(environment: [:]) == nil)
         #expect(ServiceManager(environment: ["NOTIFY_SOCKET": "vsock:2:1234"]) == nil)
         let manager = ServiceManager(environment: ["NOTIFY_SOCKET": "/tmp/nobody-is-here", "WATCHDOG_USEC": "3000000"])
-        #expect(manager?.watchdog == .seconds(3))
-        manager?.tell("READY=1")
+        #expect(manager?.watchdogTimeout == .seconds(3))
+        manager?.notify("READY=1")
     }
 }

@@ -13,10 +13,10 @@ import Testing
 
     @Test func `what does not end is left alone at the deadline and called off`() async {
         let end = time.now + .milliseconds(50)
-        let wasCalledOff = PendingAnswer<Bool>()
-        let answer = await abandoning(by: end) { () -> Int in
+        let wasCalledOff = PendingValue<Bool>()
+        let answer = await withDeadline(end) { () -> Int in
             while !Task.isCancelled { try? await Task.sleep(for: .milliseconds(5)) }
-            wasCalledOff.give(true)
+            wasCalledOff.resolve(true)
             return 1
         }
         #expect(answer == nil)
@@ -25,13 +25,13 @@ import Testing
     }
 
     @Test func `what ends in time is not waited for any longer`() async {
-        #expect(await abandoning(by: time.now + .seconds(3600)) { 7 } == 7)
+        #expect(await withDeadline(time.now + .seconds(3600)) { 7 } == 7)
     }
 
     /// Leases are measured on `CLOCK_BOOTTIME` (7), which advances during a system suspend. Timers must use the same clock.
     @Test func `a pending alarm arms a timer on the boot time clock`() async throws {
         let alarm = time.alarm(at: time.now + .seconds(600)) {}
-        defer { alarm.callOff() }
+        defer { alarm.cancel() }
         func isArmed() throws -> Bool {
             try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fdinfo").contains { descriptor in
                 let info = (try? FileReading.text(FilePath("/proc/self/fdinfo/\(descriptor)"), limit: 1 << 20)) ?? ""
@@ -49,11 +49,11 @@ import Testing
     }
 
     @Test func `several wait for one answer, each no longer than it wants`() async {
-        let answer = PendingAnswer<Int>()
+        let answer = PendingValue<Int>()
         async let short = answer.value(by: time.now + .milliseconds(30), time: time)
         async let long = answer.value(by: time.now + .seconds(3600), time: time)
         #expect(await short == nil)
-        answer.give(3)
+        answer.resolve(3)
         #expect(await long == 3)
         #expect(await answer.value(by: time.now - .seconds(1), time: time) == 3)
     }

@@ -13,7 +13,7 @@ import Testing
         let pipe = try #require(WatchdogPipe(directory.path + "/dog"))
         #expect(WatchdogDevice.problem(with: FilePath(pipe.path)) == nil)
         var device = try WatchdogDevice(opening: FilePath(pipe.path), as: .testing)
-        #expect(device.timeout == 60 && device.takesTimeout && device.canBeStopped)
+        #expect(device.timeout == 60 && device.supportsSettingTimeout && device.canBeStopped)
         #expect(pipe.heard() == "")
         try device.setTimeout(15)
         try device.keepAlive()

@@ -56,7 +56,7 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             try await member.bootstrap()
-            let wanted = WantedConfiguration(parameters: member.parameters)
+            let wanted = DesiredConfiguration(parameters: member.parameters)
             #expect(try await member.configuration.apply(wanted).files.isEmpty)
             #expect(!(try await member.configuration.apply(wanted).needsReload))
             var other = wanted
@@ -145,7 +145,7 @@ import Testing
                 "SELECT name, boot_val, unit, min_val, max_val FROM pg_settings WHERE context <> 'internal'", by: soon()
             )
             #expect(rows.count > 300)
-            let known = await ConfiguredValues.known(member.programs, by: soon())
+            let known = await ConfiguredValues.supportedSettings(member.programs, by: soon())
             for row in rows {
                 guard let name = row[0], let value = row[1], !ParameterRules.isRecovery(name) else { continue }
                 // Some have no value that one may write before the server has started.
@@ -187,9 +187,9 @@ import Testing
     @Test func `putting aside moves the whole cluster and replaces an older one`() async throws {
         let (root, data) = try spread()
         try FileTree.create(FilePath("\(data).failed/old"))
-        #expect(try await DataDirectoryRemoval.putAside(FilePath(data)).string == "\(data).failed")
+        #expect(try await DataDirectoryRemoval.moveAside(FilePath(data)).string == "\(data).failed")
         #expect(!FileReading.exists(FilePath("\(data).failed/old")))
-        #expect(FileReading.link(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal.failed")
+        #expect(FileReading.linkTarget(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal.failed")
         #expect(FileReading.exists(FilePath("\(data).failed/pg_wal/000000010000000000000001")))
         #expect(FileReading.exists(FilePath("\(data).failed/pg_tblspc/16384/PG_15_202209061")))
         #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])
@@ -198,7 +198,7 @@ import Testing
 
     @Test(arguments: ["/pgdata", "/pgdata/", "/var/lib", "/data/./pg"])
     func `a volume mounted directly below the root may hold the data`(_ path: String) {
-        #expect(DataDirectoryRemoval.isPossible(FilePath(path)))
+        #expect(DataDirectoryRemoval.isRemovable(FilePath(path)))
     }
 
     @Test(arguments: ["/", "//", "/.", "/etc", "/var/", "/./usr", "data", "/a/../etc", ""])

@@ -50,7 +50,7 @@ private func layOut(_ entries: [String]) throws -> String {
         (["data/global/pg_control.removed", "data/global/pg_control"], false),
     ]) func `what is no database yet gives way to the next copy`(_ files: [String], _ isUnfinished: Bool) async throws {
         let root = try layOut(files)
-        #expect(UnfinishedCopy.isIn(FilePath("\(root)/data")) == isUnfinished)
+        #expect(IncompleteDataDirectory.isAbandoned(FilePath("\(root)/data")) == isUnfinished)
         if isUnfinished {
             let reader = ControlDataReader(dataDirectory: FilePath("\(root)/data"), programs: installedPrograms)
             #expect(await reader.inspect(by: soon()) == .empty)
@@ -67,13 +67,13 @@ private func layOut(_ entries: [String]) throws -> String {
     func `what a restore still fills is nobody's to take`(_ command: String) async throws {
         let root = try layOut(["data/backup_label", "data/base/1"])
         let data = "\(root)/data"
-        #expect(UnfinishedCopy.isIn(FilePath(data)))
+        #expect(IncompleteDataDirectory.isAbandoned(FilePath(data)))
         let script = "sh -c '\(command.replacing("DATA", with: data))"
         try AtomicFile.write(FilePath("\(root)/restore"), script)
         let restore = try DetachedProcess.start("/bin/sh", ["\(root)/restore"], environment: ["PATH": "/usr/bin:/bin"])
-        try await eventually("the restore runs") { !UnfinishedCopy.isIn(FilePath(data)) }
+        try await eventually("the restore runs") { !IncompleteDataDirectory.isAbandoned(FilePath(data)) }
         kill(-restore.pid, SIGKILL)
-        try await eventually("it is gone") { UnfinishedCopy.isIn(FilePath(data)) }
+        try await eventually("it is gone") { IncompleteDataDirectory.isAbandoned(FilePath(data)) }
         try FileTree.remove(FilePath(root))
     }
 }
@@ -100,7 +100,7 @@ private func layOut(_ entries: [String]) throws -> String {
             "space/mine", "wal/000000010000000000000001", "wal/00000002.history", "wal/archive_status/", "wal/notes",
         ])
         let outcome = try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
-        #expect(outcome.complaints.count == 2, "\(outcome)")
+        #expect(outcome.warnings.count == 2, "\(outcome)")
         #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["PG_14_1", "mine"])
         #expect(try FileReading.names(in: FilePath("\(root)/wal")) == ["notes"])
         try FileTree.remove(FilePath(root))
@@ -108,7 +108,7 @@ private func layOut(_ entries: [String]) throws -> String {
 
     @Test func `what a broken copy has written down goes with it`() async throws {
         let root = try layOut(["data/pg_wal/1", "space/PG_15_1/5/1", "far/PG_15_1/5/1"])
-        try CopyRecord(folders: [OutsideFolder(kind: .tablespace, path: FilePath("\(root)/space"))]).write(
+        try CloneMarker(directories: [ExternalDirectory(kind: .tablespace, path: FilePath("\(root)/space"))]).write(
             FilePath("\(root)/data"))
         #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
         #expect(try FileReading.names(in: FilePath("\(root)/space")) == [])
@@ -154,7 +154,7 @@ private struct BrieflySleepingTime: TimeSource {
             programs.programNames["pg_basebackup"] = String(repeating: "../", count: 20) + script.dropFirst()
             let creation = ReplicaCreation(two.server, programs, logger: testLogger, time: BrieflySleepingTime())
             #expect(try await creation.create(from: one.endpoint) == "basebackup")
-            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CopyRecord.path(two.server.files.data)))
+            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CloneMarker.path(two.server.files.data)))
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             #expect(try await two.value("SELECT count(*) FROM t") == "100")
@@ -183,11 +183,11 @@ private struct BrieflySleepingTime: TimeSource {
         let one = try TestMember("one")
         try await withMembers(one) {
             try await one.bootstrap()
-            #expect(try await one.configuration.applyAccess(one.parameters) == false)
+            #expect(try await one.configuration.applyAuthenticationFiles(one.parameters) == false)
             var other = one.server
             other.settings.hba = ["local all all trust"]
             other.settings.ident = ["m a b"]
-            #expect(try await ServerConfiguration(other).applyAccess(one.parameters))
+            #expect(try await ServerConfiguration(other).applyAuthenticationFiles(one.parameters))
             #expect(try FileReading.text(other.files.hostBasedAuthentication).hasSuffix("!\nlocal all all trust\n"))
             #expect(try FileReading.text(other.files.identityMap).hasSuffix("!\nm a b\n"))
         }

@@ -12,13 +12,13 @@ import Testing
 
 @Suite(.fewAtATime) struct CallbackTests {
     /// Scripts that write into files of a directory.
-    private func scripts(_ commands: [String: String] = [:], prePromote: String? = nil) -> Scripts {
+    private func scripts(_ commands: [String: String] = [:], prePromote: String? = nil) -> ScriptRunner {
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: 1, connectAddress: Endpoint(host: "127.0.0.1", port: 1),
             dataDirectory: "/nowhere", passfile: "/nowhere")
         settings.callbacks = commands
         settings.prePromote = prePromote
-        return Scripts(scope: "batman", settings, time: SystemTime(), logger: testLogger)
+        return ScriptRunner(scope: "batman", settings, time: SystemTime(), logger: testLogger)
     }
 
     private func withDirectory(_ body: (String) async throws -> Void) async throws {
@@ -31,11 +31,11 @@ import Testing
         try await withDirectory { directory in
             let command = "/bin/sh -c 'echo \"$@\" >> \(directory)/log' sh first"
             let callbacks = scripts(["on_start": command, "on_role_change": command])
-            await callbacks.started(as: .replica)
+            await callbacks.didStart(as: .replica)
             await callbacks.drain()
-            await callbacks.roleChanged(to: .promoted)
+            await callbacks.didChangeRole(to: .promoted)
             await callbacks.drain()
-            await callbacks.stopped(as: .primary)
+            await callbacks.didStop(as: .primary)
             await callbacks.drain()
             let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(
@@ -49,13 +49,13 @@ import Testing
             let slow = "/bin/sh -c 'echo begun >> \(directory)/log; sleep 60 & wait; echo survived >> \(directory)/log'"
             let quick = "/bin/sh -c 'echo quick $1 >> \(directory)/log' sh"
             let callbacks = scripts(["on_start": slow, "on_reload": quick, "on_role_change": quick])
-            await callbacks.started(as: .replica)
+            await callbacks.didStart(as: .replica)
             try await eventually("the slow one") { FileReading.exists(FilePath(directory + "/log")) }
-            await callbacks.reloaded(as: .replica)
+            await callbacks.didReload(as: .replica)
             try await eventually("the reload's") {
                 try FileReading.text(FilePath(directory + "/log")).contains("quick on_reload")
             }
-            await callbacks.roleChanged(to: .primary)
+            await callbacks.didChangeRole(to: .primary)
             await callbacks.drain()
             let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(

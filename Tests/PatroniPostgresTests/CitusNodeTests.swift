@@ -117,55 +117,55 @@ import Testing
     }
 
     private func notice(_ kind: CitusNotice.Kind, _ group: Int) -> CitusNotice {
-        CitusNotice(kind, group: group, leader: "a", patience: .seconds(30), cooldown: .seconds(10))
+        CitusNotice(kind, group: group, leader: "a", timeout: .seconds(30), cooldown: .seconds(10))
     }
 
     /// The group and the notice of the order that comes next.
-    private func next(_ keeper: CitusKeeper, at now: Moment) -> CitusKeeper.Order? {
+    private func next(_ keeper: CitusUpdateQueue, at now: Moment) -> CitusUpdateQueue.Update? {
         if case .change(let order) = keeper.next(at: now) { order } else { nil }
     }
 
     @Test func `a handover holds the transaction open, and nobody else gets in between`() throws {
-        var keeper = CitusKeeper()
-        _ = keeper.take(notice(.beforeDemote, 1), topology(1), at: start)
+        var keeper = CitusUpdateQueue()
+        _ = keeper.enqueue(notice(.beforeDemote, 1), topology(1), at: start)
         let first = try #require(next(keeper, at: start))
-        #expect(first.hidesPrimary && first.isPreparation)
-        keeper.ended(first, isOpen: true, at: start)
-        keeper.compare([topology(0), topology(1), topology(2)], seen: start + .seconds(1))
+        #expect(first.hidesPrimary && first.keepsTransactionOpen)
+        keeper.finish(first, isOpen: true, at: start)
+        keeper.reconcile([topology(0), topology(1), topology(2)], seen: start + .seconds(1))
         #expect(keeper.next(at: start + .seconds(1)) == .wait(until: start + .seconds(30)))
-        _ = keeper.take(notice(.beforePromote, 1), topology(1, "b"), at: start + .seconds(2))
+        _ = keeper.enqueue(notice(.beforePromote, 1), topology(1, "b"), at: start + .seconds(2))
         let second = try #require(next(keeper, at: start + .seconds(2)))
-        #expect(!second.hidesPrimary && second.isPreparation)
-        keeper.ended(second, isOpen: true, at: start + .seconds(2))
+        #expect(!second.hidesPrimary && second.keepsTransactionOpen)
+        keeper.finish(second, isOpen: true, at: start + .seconds(2))
         #expect(keeper.next(at: start + .seconds(3)) == .wait(until: start + .seconds(32)))
-        _ = keeper.take(notice(.afterPromote, 1), topology(1, "b"), at: start + .seconds(4))
+        _ = keeper.enqueue(notice(.afterPromote, 1), topology(1, "b"), at: start + .seconds(4))
         let last = try #require(next(keeper, at: start + .seconds(4)))
-        #expect(!last.isPreparation)
-        keeper.ended(last, isOpen: false, at: start + .seconds(4))
+        #expect(!last.keepsTransactionOpen)
+        keeper.finish(last, isOpen: false, at: start + .seconds(4))
         // Then the others, the coordinator first.
-        #expect(next(keeper, at: start + .seconds(4))?.wanted.group == 0)
+        #expect(next(keeper, at: start + .seconds(4))?.desired.group == 0)
     }
 
     @Test func `who announces and doesn't come is not waited for for ever`() throws {
-        var keeper = CitusKeeper()
-        _ = keeper.take(notice(.beforeDemote, 1), topology(1), at: start)
-        keeper.ended(try #require(next(keeper, at: start)), isOpen: true, at: start)
+        var keeper = CitusUpdateQueue()
+        _ = keeper.enqueue(notice(.beforeDemote, 1), topology(1), at: start)
+        keeper.finish(try #require(next(keeper, at: start)), isOpen: true, at: start)
         #expect(keeper.next(at: start + .seconds(30)) == .rollBack)
-        keeper.transactionEnded()
-        #expect(keeper.next(at: start + .seconds(30)) == .nothing)
-        keeper.compare([topology(1)], seen: start + .seconds(31))
+        keeper.clearTransaction()
+        #expect(keeper.next(at: start + .seconds(30)) == .idle)
+        keeper.reconcile([topology(1)], seen: start + .seconds(31))
         #expect(next(keeper, at: start + .seconds(31))?.notice == nil)
     }
 
     @Test func `what a worker says counts more than an older look at the store`() throws {
-        var keeper = CitusKeeper()
-        _ = keeper.take(notice(.afterPromote, 1), topology(1, "b"), at: start)
-        keeper.compare([topology(1, "a")], seen: start + .seconds(1))
+        var keeper = CitusUpdateQueue()
+        _ = keeper.enqueue(notice(.afterPromote, 1), topology(1, "b"), at: start)
+        keeper.reconcile([topology(1, "a")], seen: start + .seconds(1))
         let order = try #require(next(keeper, at: start))
-        #expect(order.wanted == topology(1, "b") && keeper.orders.count == 1)
-        keeper.ended(order, isOpen: false, at: start + .seconds(2))
-        keeper.compare([topology(1, "a")], seen: start - .seconds(1))
-        #expect(keeper.next(at: start + .seconds(2)) == .nothing)
+        #expect(order.desired == topology(1, "b") && keeper.updates.count == 1)
+        keeper.finish(order, isOpen: false, at: start + .seconds(2))
+        keeper.reconcile([topology(1, "a")], seen: start - .seconds(1))
+        #expect(keeper.next(at: start + .seconds(2)) == .idle)
     }
 }
 
@@ -186,7 +186,7 @@ import Testing
         #expect(!IgnoredSlots(Cluster(), citusDatabase: "other").matches(slot, isPrimary: true))
         #expect(!IgnoredSlots(Cluster()).matches(slot))
         let actions = SlotPlan.actions(
-            wanted: WantedSlots(), existing: [slot], ignored: ignored, isPaused: false, mayCleanHorizons: false,
+            wanted: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayCleanHorizons: false,
             isPrimary: true)
         #expect(actions.isEmpty == isTheirs)
     }
@@ -198,15 +198,15 @@ import Testing
         (.cannotConnect(.refused, message: ""), true),
         (.cannotConnect(.startingUp, message: "the database system is shutting down"), true),
         (
-            .server(ServerComplaint(sqlState: "25006", message: "cannot execute UPDATE in a read-only transaction")),
+            .server(ServerErrorResponse(sqlState: "25006", message: "cannot execute UPDATE in a read-only transaction")),
             true
         ),
-        (.server(ServerComplaint(sqlState: "42883", message: "function citus_add_node does not exist")), false),
+        (.server(ServerErrorResponse(sqlState: "42883", message: "function citus_add_node does not exist")), false),
         (.cannotConnect(.authentication, message: ""), false), (.timedOut(""), false),
     ]
 
     @Test(arguments: failures)
     func `a coordinator that hands over is no error`(error: SQLError, isEnd: Bool) {
-        #expect(error.isEndOfPrimary == isEnd)
+        #expect(error.indicatesDemotion == isEnd)
     }
 }

@@ -38,11 +38,11 @@ private final class Client: Sendable {
 @Suite(.fewAtATime) struct CitusServerTests {
     private static func host(_ name: String) -> Endpoint { Endpoint(host: name, port: 5432) }
 
-    private func nodes(of server: TestServer) -> CitusNodes {
+    private func nodes(of server: TestServer) -> CitusNodeManager {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         let place = server.settings.citusConnection(to: "postgres")
-        return CitusNodes(time: time, logger: logger) { deadline throws(SQLError) in
+        return CitusNodeManager(time: time, logger: logger) { deadline throws(SQLError) in
             try await SQLConnection.open(place, by: deadline)
         }
     }
@@ -69,7 +69,7 @@ private final class Client: Sendable {
     private func notice(
         _ kind: CitusNotice.Kind, _ leader: MemberName, patience: Duration = .seconds(300)
     ) -> CitusNotice {
-        CitusNotice(kind, group: 1, leader: leader, patience: patience, cooldown: .seconds(10))
+        CitusNotice(kind, group: 1, leader: leader, timeout: patience, cooldown: .seconds(10))
     }
 
     @Test func `a client that writes all the time sees no error while a worker hands over`() async throws {
@@ -81,13 +81,13 @@ private final class Client: Sendable {
             let nodes = nodes(of: server)
             let old = CitusTopology(group: 1, primary: Self.host("a"), secondaries: [Self.host("b")])
             let new = CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("a")])
-            await nodes.compare([CitusTopology(group: 0, primary: Self.host("c")), old], seen: time.now)
+            await nodes.reconcile([CitusTopology(group: 0, primary: Self.host("c")), old], seen: time.now)
             try await eventually("0 c primary, 1 a primary, 1 b secondary", watcher)
 
             let client = Client(try await connect(server))
             async let writing: Void = client.write()
             await client.hasWritten(3)
-            await nodes.take(notice(.beforeDemote, "a"), old)
+            await nodes.handle(notice(.beforeDemote, "a"), old)
             // From now on the client waits: the old primary may stop.
             let held = client.count
             let waits = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
@@ -95,9 +95,9 @@ private final class Client: Sendable {
             while try await watcher.query(waits, by: soon()).first?[0] != "1", time.now < end {
                 await time.sleep(until: time.now + .milliseconds(10))
             }
-            await nodes.take(notice(.beforePromote, "b"), new)
+            await nodes.handle(notice(.beforePromote, "b"), new)
             #expect(client.count <= held + 1)
-            await nodes.take(notice(.afterPromote, "b"), new)
+            await nodes.handle(notice(.afterPromote, "b"), new)
             await client.hasWritten(3)
             client.stop()
             try await writing
@@ -106,7 +106,7 @@ private final class Client: Sendable {
                 $0[0]
             }
             #expect(hosts == ["a", "b"])
-            await nodes.forget()
+            await nodes.reset()
         }
     }
 
@@ -117,19 +117,19 @@ private final class Client: Sendable {
             try await watcher.execute(CitusStandIn.script, by: soon())
             let nodes = nodes(of: server)
             let old = CitusTopology(group: 1, primary: Self.host("a"))
-            await nodes.compare([old], seen: time.now)
+            await nodes.reconcile([old], seen: time.now)
             try await eventually("1 a primary", watcher)
-            await nodes.take(notice(.beforeDemote, "a", patience: .milliseconds(300)), old)
+            await nodes.handle(notice(.beforeDemote, "a", patience: .milliseconds(300)), old)
             // Returns when nobody holds the lock any more.
             let freed = try await watcher.query("SELECT host FROM citus_uses(1)", by: soon())
             #expect(freed.first?[0] == "a")
-            await nodes.compare(
+            await nodes.reconcile(
                 [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], seen: time.now)
             try await eventually("1 b primary", watcher)
-            await nodes.compare(
+            await nodes.reconcile(
                 [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], seen: time.now)
             try await eventually("1 b primary, 1 c secondary", watcher)
-            await nodes.forget()
+            await nodes.reset()
         }
     }
 
@@ -145,9 +145,9 @@ private final class Client: Sendable {
             let commit = "SELECT pg_logical_emit_message(true, '', '')"
             while (try? await other.query(commit, by: time.now + .seconds(2))) != nil, time.now < end {}
             let nodes = nodes(of: server)
-            await nodes.compare([CitusTopology(group: 1, primary: Self.host("a"))], seen: time.now)
+            await nodes.reconcile([CitusTopology(group: 1, primary: Self.host("a"))], seen: time.now)
             try await eventually("1 a primary", watcher)
-            await nodes.forget()
+            await nodes.reset()
         }
     }
 
@@ -176,13 +176,13 @@ private final class Client: Sendable {
             "shared_preload_libraries": "pg_stat_statements, citus,auto_explain", "max_prepared_transactions": "0",
             "max_connections": "70", "wal_level": "hot_standby",
         ]
-        let suited = wanted.suitingCitus(localHost: nil)
+        let suited = wanted.adjustedForCitus(localHost: nil)
         #expect(suited["shared_preload_libraries"] == "citus,pg_stat_statements,auto_explain")
         #expect(suited["max_prepared_transactions"] == "140" && suited["wal_level"] == "logical")
         #expect(suited["citus.local_hostname"] == "localhost")
-        #expect(Parameters().suitingCitus(localHost: "/run")["shared_preload_libraries"] == "citus")
+        #expect(Parameters().adjustedForCitus(localHost: "/run")["shared_preload_libraries"] == "citus")
         var chosen = wanted
         chosen["max_prepared_transactions"] = "9"
-        #expect(chosen.suitingCitus(localHost: nil)["max_prepared_transactions"] == "9")
+        #expect(chosen.adjustedForCitus(localHost: nil)["max_prepared_transactions"] == "9")
     }
 }

@@ -143,7 +143,7 @@ import Testing
                 try await SQLConnection.open(parameters, by: begin + .milliseconds(400))
             }
             #expect(time.now - begin >= .milliseconds(400))
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             let status = await inspection.status(of: postmaster, by: time.now + .milliseconds(200))
             guard case .unresponsive = status else {
                 Issue.record("\(status)")

@@ -45,7 +45,7 @@ import Testing
     @Test func `somebody else's directory is explained, with what to do`() throws {
         try withDirectory(mode: 0o2770) { path in
             let owner = try #require(try FileOwnership.of(FilePath(path))).user
-            let error = #expect(throws: DataDirectoryObstacle.self) {
+            let error = #expect(throws: DataDirectoryAccessError.self) {
                 try DataDirectoryAccess.correct(FilePath(path), user: owner + 1)
             }
             #expect(error?.description.contains("belongs to uid \(owner) and we are uid \(owner + 1)") == true)

@@ -15,11 +15,11 @@ import Testing
     private static func lsn(_ text: String) -> LSN { LSN(text) ?? .zero }
 
     static let cases: [(LocalPosition, Timeline, DivergenceVerdict?, String)] = [
-        (.standby(Timeline(3), replayed: lsn("0/6000000")), Timeline(3), .same, "the leader's own timeline"),
+        (.standby(Timeline(3), replayed: lsn("0/6000000")), Timeline(3), .notDiverged, "the leader's own timeline"),
         (.standby(Timeline(4), replayed: lsn("0/1000000")), Timeline(3), nil, "a newer timeline"),
-        (.standby(Timeline(2), replayed: lsn("0/5000000")), Timeline(3), .same, "replayed up to the switch"),
+        (.standby(Timeline(2), replayed: lsn("0/5000000")), Timeline(3), .notDiverged, "replayed up to the switch"),
         (.standby(Timeline(2), replayed: lsn("0/5000001")), Timeline(3), nil, "replayed past the switch"),
-        (.standby(Timeline(1), replayed: lsn("0/2000000")), Timeline(3), .same, "two timelines behind"),
+        (.standby(Timeline(1), replayed: lsn("0/2000000")), Timeline(3), .notDiverged, "two timelines behind"),
         (.standby(Timeline(1), replayed: lsn("0/4000000")), Timeline(3), nil, "past the switch before the last"),
         (
             .formerPrimary(Timeline(2), checkpoint: lsn("0/4FFFF90")), Timeline(3),
@@ -35,40 +35,40 @@ import Testing
     @Test func `a timeline of the same number that began elsewhere is another one`() {
         let local = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         func judge(_ own: TimelineHistory?) -> DivergenceVerdict {
-            DivergenceCheck.judge(local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: own)
+            DivergenceCheck.evaluate(local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: own)
         }
         #expect(isForked(judge(Self.forked)))
-        #expect(judge(Self.history) == .same)
-        #expect(judge(nil) == .same)
+        #expect(judge(Self.history) == .notDiverged)
+        #expect(judge(nil) == .notDiverged)
     }
 
     @Test func `what the leader did not write yet is of another timeline of the same number`() {
         func judge(_ end: String) -> DivergenceVerdict {
-            DivergenceCheck.judge(
+            DivergenceCheck.evaluate(
                 .standby(Timeline(3), replayed: Self.lsn("0/6000000")), leaderTimeline: Timeline(3),
                 history: Self.history, ownHistory: Self.history, leaderEnd: Self.lsn(end))
         }
         #expect(isForked(judge("0/5FFFFFF")))
-        #expect(judge("0/6000000") == .same)
+        #expect(judge("0/6000000") == .notDiverged)
     }
 
     @Test func `a former primary never finds somebody else on the timeline that it began`() {
         let local = LocalPosition.formerPrimary(Timeline(3), checkpoint: Self.lsn("0/6000000"))
-        let verdict = DivergenceCheck.judge(
+        let verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: Self.history)
         #expect(isForked(verdict))
         let first = LocalPosition.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
-        #expect(DivergenceCheck.judge(first, leaderTimeline: Timeline(1), history: nil) == .same)
+        #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), history: nil) == .notDiverged)
     }
 
     @Test func `only what both should have of our timeline is worth comparing`() {
-        func shared(_ local: LocalPosition, _ leader: UInt32, _ end: String? = nil) -> SharedLog? {
-            DivergenceCheck.shared(
+        func shared(_ local: LocalPosition, _ leader: UInt32, _ end: String? = nil) -> TimelineRange? {
+            DivergenceCheck.lastCommonRange(
                 local, leaderTimeline: Timeline(leader), history: Self.history, ownHistory: nil,
                 leaderEnd: end.map(Self.lsn))
         }
-        func part(_ timeline: UInt32, _ begin: String, _ end: String) -> SharedLog {
-            SharedLog(timeline: Timeline(timeline), begin: Self.lsn(begin), end: Self.lsn(end))
+        func part(_ timeline: UInt32, _ begin: String, _ end: String) -> TimelineRange {
+            TimelineRange(timeline: Timeline(timeline), begin: Self.lsn(begin), end: Self.lsn(end))
         }
         let ahead = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         #expect(shared(ahead, 3, "0/7000000") == part(3, "0/5000000", "0/6000000"))
@@ -82,7 +82,7 @@ import Testing
         // We have left the leader's timeline, or another one that began at the same place.
         let own = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/5000000\tx\n3\t0/5900000\tx\n")
         #expect(
-            DivergenceCheck.shared(
+            DivergenceCheck.lastCommonRange(
                 newer, leaderTimeline: Timeline(3), history: Self.history, ownHistory: own, leaderEnd: LSN(.max))
                 == part(3, "0/5000000", "0/5900000"))
         #expect(shared(.standby(Timeline(3), replayed: Self.lsn("0/5000000")), 3) == nil)
@@ -90,14 +90,14 @@ import Testing
 
     @Test func `what was received and not replayed has to be the leader's too`() {
         let local = LocalPosition.standby(Timeline(1), replayed: Self.lsn("0/2000000"))
-        func unreplayed(_ newest: UInt32, _ file: String, leader: UInt32 = 3) -> [SharedLog]? {
-            DivergenceCheck.unreplayed(
+        func unreplayed(_ newest: UInt32, _ file: String, leader: UInt32 = 3) -> [TimelineRange]? {
+            DivergenceCheck.unreplayedRanges(
                 after: local, newest: Timeline(newest), TimelineHistory(historyFile: file),
                 leaderTimeline: Timeline(leader), history: leader == 1 ? nil : Self.history)
         }
-        func first(_ timeline: UInt32, _ begin: String) -> SharedLog {
+        func first(_ timeline: UInt32, _ begin: String) -> TimelineRange {
             let begin = Self.lsn(begin)
-            return SharedLog(timeline: Timeline(timeline), begin: begin, end: LSN(begin.rawValue + 80))
+            return TimelineRange(timeline: Timeline(timeline), begin: begin, end: LSN(begin.rawValue + 80))
         }
         #expect(unreplayed(2, "1\t0/3000000\tx\n") == [first(2, "0/3000000")])
         #expect(
@@ -108,40 +108,40 @@ import Testing
     }
 
     @Test func `other bytes are another timeline, whatever the numbers say`() {
-        let part = SharedLog(timeline: Timeline(3), begin: Self.lsn("0/5000000"), end: Self.lsn("0/6000000"))
-        for verdict in [DivergenceVerdict.same, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero)] {
-            #expect(isForked(DivergenceCheck.judge(verdict, bytes: .different(at: part.begin), of: part)))
-            #expect(DivergenceCheck.judge(verdict, bytes: .equal, of: part) == verdict)
-            #expect(DivergenceCheck.judge(verdict, bytes: .unknown("gone"), of: part) == verdict)
+        let part = TimelineRange(timeline: Timeline(3), begin: Self.lsn("0/5000000"), end: Self.lsn("0/6000000"))
+        for verdict in [DivergenceVerdict.notDiverged, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero)] {
+            #expect(isForked(DivergenceCheck.evaluate(verdict, bytes: .different(at: part.begin), of: part)))
+            #expect(DivergenceCheck.evaluate(verdict, bytes: .equal, of: part) == verdict)
+            #expect(DivergenceCheck.evaluate(verdict, bytes: .unknown("gone"), of: part) == verdict)
         }
     }
 
     @Test func `the first record and the last page are looked at, each within its own file`() {
         let size: UInt64 = 0x100_0000
-        func pieces(_ begin: String, _ end: String) -> [WALPiece] {
-            WALPiece.pieces(from: Self.lsn(begin), to: Self.lsn(end), segment: size)
+        func pieces(_ begin: String, _ end: String) -> [WALRange] {
+            WALRange.samples(from: Self.lsn(begin), to: Self.lsn(end), segment: size)
         }
         #expect(
             pieces("0/5000028", "2/6000100") == [
-                WALPiece(start: Self.lsn("0/5000028"), count: 1024), WALPiece(start: Self.lsn("2/6000000"), count: 256),
+                WALRange(start: Self.lsn("0/5000028"), count: 1024), WALRange(start: Self.lsn("2/6000000"), count: 256),
             ])
         #expect(
             pieces("0/5FFFFF0", "0/6000000") == [
-                WALPiece(start: Self.lsn("0/5FFFFF0"), count: 16), WALPiece(start: Self.lsn("0/5FFFFF0"), count: 16),
+                WALRange(start: Self.lsn("0/5FFFFF0"), count: 16), WALRange(start: Self.lsn("0/5FFFFF0"), count: 16),
             ])
-        #expect(pieces("0/0", "0/2800000") == [WALPiece(start: Self.lsn("0/27FE000"), count: 8192)])
+        #expect(pieces("0/0", "0/2800000") == [WALRange(start: Self.lsn("0/27FE000"), count: 8192)])
         #expect(pieces("0/2", "0/2").isEmpty)
-        let piece = WALPiece(start: Self.lsn("2/6000100"), count: 1)
-        #expect(piece.file(Timeline(18), segment: size) == "000000120000000200000006")
+        let piece = WALRange(start: Self.lsn("2/6000100"), count: 1)
+        #expect(piece.fileName(Timeline(18), segment: size) == "000000120000000200000006")
         #expect(piece.offset(segment: size) == 256)
-        #expect(piece.file(Timeline(1), segment: 0x4000_0000) == "000000010000000200000000")
+        #expect(piece.fileName(Timeline(1), segment: 0x4000_0000) == "000000010000000200000000")
     }
 
     @Test func `an ancestor of the same number that began elsewhere can be rewound`() {
         let local = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         let later = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/5000000\tx\n3\t0/7000000\tx\n")
         guard
-            case .diverged = DivergenceCheck.judge(
+            case .diverged = DivergenceCheck.evaluate(
                 local, leaderTimeline: Timeline(4), history: later, ownHistory: Self.forked)
         else {
             Issue.record("another timeline 3 was taken for the leader's")
@@ -153,7 +153,7 @@ import Testing
     func `the end of the local log against the leader's history`(
         _ local: LocalPosition, _ leader: Timeline, _ expected: DivergenceVerdict?, _ name: String
     ) {
-        let verdict = DivergenceCheck.judge(local, leaderTimeline: leader, history: Self.history)
+        let verdict = DivergenceCheck.evaluate(local, leaderTimeline: leader, history: Self.history)
         if let expected {
             #expect(verdict == expected, "\(name)")
         } else if case .diverged = verdict {
@@ -164,22 +164,22 @@ import Testing
 
     @Test func `a timeline that the leader's history does not know has diverged`() {
         let other = TimelineHistory(historyFile: "1\t0/3000000\tx\n")
-        let verdict = DivergenceCheck.judge(
+        let verdict = DivergenceCheck.evaluate(
             .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), history: other)
         #expect(verdict == .diverged(because: "our timeline 2 is no part of the leader's history"))
     }
 
     @Test func `without the leader's history nothing is known`() {
-        let verdict = DivergenceCheck.judge(
+        let verdict = DivergenceCheck.evaluate(
             .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), history: nil)
         #expect(verdict == .unknown("the leader has no history of its timeline 3"))
     }
 
     @Test func `a former primary may follow only when its log ends exactly where the leader left it`() {
         let point = Self.lsn("0/5000000")
-        #expect(DivergenceCheck.judge(checkpointEnd: point, switchpoint: point) == .same)
+        #expect(DivergenceCheck.evaluate(checkpointEnd: point, switchpoint: point) == .notDiverged)
         for end in [Self.lsn("0/4FFFFF0"), nil] {
-            guard case .diverged = DivergenceCheck.judge(checkpointEnd: end, switchpoint: point) else {
+            guard case .diverged = DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: point) else {
                 Issue.record("\(String(describing: end)) was taken as the same")
                 continue
             }
@@ -231,7 +231,7 @@ import Testing
             + "000000010000000000000001, LSN 0/182E298, offset 8544920",
     ])
     func `the end of the last record is where pg_waldump stops`(_ complaint: String) {
-        let end = WalDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint + "\n")
+        let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint + "\n")
         #expect(end == LSN("0/182E298"))
     }
 
@@ -240,13 +240,13 @@ import Testing
             "pg_waldump: error: error in WAL record at 0/182E220: out of memory",
             "pg_waldump: error: error in WAL record at 0/182E2F0: invalid record length at 0/182E298: wanted 24, got 0",
         ] {
-            let end = WalDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint)
+            let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint)
             #expect(end == nil)
         }
     }
 
     @Test func `a record that is not the last has no end that counts`() {
-        let end = WalDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n" + line + "\n", errors: "")
+        let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n" + line + "\n", errors: "")
         #expect(end == nil)
     }
 }

@@ -55,7 +55,7 @@ import Testing
                 var settings = member.server.settings
                 settings.superuser.username = name
                 try AtomicFile.write(
-                    member.server.files.hostBasedAuthentication, HostBasedAuthentication.trust(settings), mode: 0o644)
+                    member.server.files.hostBasedAuthentication, HostBasedAuthentication.trustRules(settings), mode: 0o644)
                 let rules = try await member.value(
                     "SELECT count(*) FROM pg_hba_file_rules WHERE user_name = ARRAY[\(SQLQuoting.literal(name))]")
                 #expect(rules == "2", "\(name)")
@@ -69,7 +69,7 @@ import Testing
         let line = Passfile.text(for: ["host": "h", "port": "1", "user": "u", "password": text])
         #expect(bytes(line) == Array("h:1:*:u:".utf8) + escaped + [0x0A])
         let quoted = "\"" + text.escaping(["\"": "\\\"", "\\": "\\\\"]) + "\""
-        #expect(CommandWords("run \(quoted) end")?.arguments.map(bytes) == [bytes(text), bytes("end")])
+        #expect(ParsedCommand("run \(quoted) end")?.arguments.map(bytes) == [bytes(text), bytes("end")])
     }
 
     @Test func `a line break cannot add an entry to a file`() {

@@ -42,9 +42,9 @@ import Testing
         try await new.promote()
     }
 
-    private func archiving(_ member: TestMember) async throws -> HistoryArchiving {
-        let archiver = HistoryArchiving.Archiver(try await member.postmaster(), member.superuser)
-        return HistoryArchiving(member.server, member.programs, archiver, logger: testLogger)
+    private func archiving(_ member: TestMember) async throws -> TimelineHistoryArchiver {
+        let archiver = TimelineHistoryArchiver.Archiver(try await member.postmaster(), member.superuser)
+        return TimelineHistoryArchiver(member.server, member.programs, archiver, logger: testLogger)
     }
 
     private func giveToServer(_ path: String) {
@@ -52,7 +52,7 @@ import Testing
     }
 
     private func histories(in archive: String) throws -> [String] {
-        try FileReading.names(in: FilePath(archive)).filter(WalArchiving.isHistory)
+        try FileReading.names(in: FilePath(archive)).filter(OfflineWALArchiver.isHistory)
     }
 
     @Test func `a restore to the latest timeline gets past the numbers that were left out`() async throws {
@@ -67,7 +67,7 @@ import Testing
             try await restored.clone(from: old)
             try await promote(new, after: old, leavingOutUntil: 3)
             try await new.value("CREATE TABLE t AS SELECT 1 AS id")
-            try await archiving(new).complete(Timeline(4))
+            try await archiving(new).run(Timeline(4))
             let found = try histories(in: archive)
             #expect(found == ["00000002.history", "00000003.history", "00000004.history"])
             let order = found.map { FileReading.modificationTime(FilePath("\(archive)/\($0)"))?.microseconds ?? 0 }
@@ -80,7 +80,7 @@ import Testing
             }
             // A predecessor that died before it had archived its history left the same gap.
             #expect(unlink("\(archive)/00000003.history") == 0)
-            try await archiving(new).complete(Timeline(4))
+            try await archiving(new).run(Timeline(4))
             #expect(try histories(in: archive) == found)
         }
     }
@@ -99,10 +99,10 @@ import Testing
                 giveToServer(path)
             }
             var archiving = try await archiving(new)
-            (archiving.attempts, archiving.patience) = (1, .milliseconds(500))
-            await archiving.complete(Timeline(3))
+            (archiving.maximumAttempts, archiving.failureTimeout) = (1, .milliseconds(500))
+            await archiving.run(Timeline(3))
             #expect(try FileReading.text(FilePath(path)) == other)
-            #expect(HistoryMark.read(Timeline(2), in: new.server.files.archiveStatus) != .ready)
+            #expect(HistoryArchiveStatus.read(Timeline(2), in: new.server.files.archiveStatus) != .ready)
             let segment = try #require(try await new.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
             try await new.value("CREATE TABLE t AS SELECT 1 AS id")
             try await new.value("SELECT pg_switch_wal()")
@@ -116,7 +116,7 @@ import Testing
     private let history = "00000002.history"
     private let segment = "000000010000000000000003"
 
-    private func withWaitingFiles(_ body: (WalArchiving) async throws -> Void) async throws {
+    private func withWaitingFiles(_ body: (OfflineWALArchiver) async throws -> Void) async throws {
         defer { try? FileTree.remove(FilePath(data)) }
         try FileTree.create(FilePath(data + "/pg_wal/archive_status"))
         for name in [history, segment] {
@@ -128,7 +128,7 @@ import Testing
             passfile: ""
         )
         let programs = PostgresPrograms(binDirectory: "")
-        try await body(WalArchiving(files: ServerFiles(settings), programs: programs, logger: testLogger))
+        try await body(OfflineWALArchiver(files: ServerFiles(settings), programs: programs, logger: testLogger))
     }
 
     private func marks() throws -> [String] { try FileReading.names(in: FilePath(data + "/pg_wal/archive_status")) }
@@ -136,7 +136,7 @@ import Testing
     @Test func `an archive that does not answer is not waited for again`() async throws {
         try await withWaitingFiles { archiving in
             var archiving = archiving
-            archiving.patience = .milliseconds(300)
+            archiving.baseTimeout = .milliseconds(300)
             await archiving.archiveReady("echo %f >> asked; exec sleep 3600", by: .distantFuture)
             let (asked, marks) = (try FileReading.text(FilePath(data + "/asked")), try marks())
             #expect(asked == history + "\n")
@@ -146,7 +146,7 @@ import Testing
 
     @Test func `histories wait for the archive as segments do, and are not forgotten`() async throws {
         try await withWaitingFiles { archiving in
-            #expect(await archiving.ready() == [history, segment])
+            #expect(await archiving.pendingFiles() == [history, segment])
             await archiving.clearStatus()
             var marks = try marks()
             #expect(marks == [history + ".ready"])

@@ -15,7 +15,7 @@ import Testing
 @Suite("Inspection", .fewAtATime) struct InspectionTests {
     /// Looks until it is as wanted; the last look is returned in any case.
     func look(
-        _ inspection: Inspection, _ postmaster: Postmaster, until wanted: (RunningServer) -> Bool
+        _ inspection: ServerInspector, _ postmaster: Postmaster, until wanted: (RunningServer) -> Bool
     ) async throws -> RunningServer {
         let end = soon()
         while true {
@@ -29,7 +29,7 @@ import Testing
     @Test func `primary and standby, before and after promotion`() async throws {
         try await withServer { server in
             let first = try await server.start()
-            let onFirst = Inspection(server.settings, .heartbeat)
+            let onFirst = ServerInspector(server.settings, .heartbeat)
             let primary = try await look(onFirst, first) { $0.isPrimary }
             #expect(primary.isPrimary && primary.timeline == Timeline(1) && primary.version >= 130000)
             #expect(primary.position > .zero)
@@ -45,11 +45,11 @@ import Testing
         }
     }
 
-    func followAndPromote(_ server: TestServer, _ onFirst: Inspection, _ standby: TestServer) async throws {
+    func followAndPromote(_ server: TestServer, _ onFirst: ServerInspector, _ standby: TestServer) async throws {
         let second = try await standby.start()
-        let onSecond = Inspection(standby.settings, .heartbeat)
+        let onSecond = ServerInspector(standby.settings, .heartbeat)
         _ = try await onFirst.query("CREATE TABLE public.t AS SELECT 1 AS n", by: soon())
-        let written = try await onFirst.running(by: soon()).position
+        let written = try await onFirst.queryRunningServer(by: soon()).position
         let streaming = try await look(onSecond, second) {
             $0.position >= written && $0.standby?.replayedTimestamp != nil
         }
@@ -69,7 +69,7 @@ import Testing
         _ = try await onFirst.query("SELECT pg_create_physical_replication_slot('a')", by: soon())
 
         _ = try await onSecond.query("SELECT pg_wal_replay_pause()", by: soon())
-        #expect(try await onSecond.running(by: soon()).standby?.isReplayPaused == true)
+        #expect(try await onSecond.queryRunningServer(by: soon()).standby?.isReplayPaused == true)
         _ = try await onSecond.query("SELECT pg_wal_replay_resume()", by: soon())
 
         let old = try #require(
@@ -79,7 +79,7 @@ import Testing
         #expect(alone.standby?.upstream == nil)
         try await second.promote()
         let promoted = try await look(onSecond, second) { server in
-            if !server.isPrimary { try? second.nudge() }
+            if !server.isPrimary { try? second.wakeStartupProcess() }
             return server.isPrimary
         }
         #expect(promoted.isPrimary && promoted.timeline == Timeline(2))
@@ -87,7 +87,7 @@ import Testing
     }
 
     /// The old primary, shut down cleanly, follows the new one onto its timeline.
-    func rejoin(_ old: TestServer, _ onOld: Inspection, _ new: TestServer) async throws {
+    func rejoin(_ old: TestServer, _ onOld: ServerInspector, _ new: TestServer) async throws {
         try await old.follow(new)
         try await old.write(old.data + "/standby.signal", "")
         let postmaster = try await old.start()
@@ -110,11 +110,11 @@ import Testing
     @Test func `a connection from before a restart is replaced`() async throws {
         try await withServer { server in
             let before = try await server.start()
-            let inspection = Inspection(server.settings, .heartbeat)
-            _ = try await inspection.running(by: soon())
+            let inspection = ServerInspector(server.settings, .heartbeat)
+            _ = try await inspection.queryRunningServer(by: soon())
             #expect(await before.stop(.fast, by: soon()) == .stopped)
             let after = try await server.start()
-            #expect(try await inspection.running(by: soon()).isPrimary)
+            #expect(try await inspection.queryRunningServer(by: soon()).isPrimary)
             #expect(await inspection.status(of: before, by: soon()) == .stopped)
             #expect(await inspection.status(of: after, by: soon()).isPrimary)
         }
@@ -130,7 +130,7 @@ import Testing
             _ = await postmaster.stop(.immediate, by: soon())
             let crashed = try await agrees(server)
             #expect(crashed.state == .inProduction && crashed.state.isUnclean && crashed.allowsRewind)
-            #expect(await server.control.inspect(by: soon()) == .holds(crashed))
+            #expect(await server.control.inspect(by: soon()) == .initialized(crashed))
             #expect(DataDirectoryVersion.read(FilePath(server.data)).map { $0 >= 13 } == true)
         }
     }
@@ -148,11 +148,11 @@ import Testing
     func `the end of the log is before the switch that archiving makes`(_ archiving: String) async throws {
         try await withServer { server in
             let postmaster = try await server.start([("archive_mode", archiving), ("archive_command", "true")])
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             _ = try await inspection.query("CREATE TABLE public.t ()", by: soon())
             let running = try await server.control.read(by: soon())
             #expect(await server.control.shutdownCheckpoint(running, by: soon()) == nil)
-            let before = try await inspection.running(by: soon()).position
+            let before = try await inspection.queryRunningServer(by: soon()).position
             await inspection.close()
             #expect(try !postmaster.signalStop(.fast))
             #expect(await postmaster.process.waitForExit(by: soon()))

@@ -33,7 +33,7 @@ import Testing
     @Test func `a locked catalog is a sign of life, with and without a kept connection`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             #expect(await inspection.status(of: postmaster, by: soon()).isPrimary)
             let client = try await connect(server)
             try await client.execute("VACUUM FULL pg_proc", by: soon())
@@ -53,7 +53,7 @@ import Testing
     @Test func `a login that takes longer than one status query finishes in the background`() async throws {
         try await withServer { server in
             let postmaster = try await server.start([("pre_auth_delay", "2")])
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             func status() async -> ServerStatus {
                 await inspection.status(of: postmaster, by: time.now + .milliseconds(300))
             }
@@ -70,10 +70,10 @@ import Testing
             try await expect(.walWritten, of: postmaster) {
                 try await client.execute("SELECT pg_logical_emit_message(true, '', '')", by: soon())
             }
-            await postmaster.hold()
+            await postmaster.suspend()
             let monitor = LivenessMonitor(time: time)
             for _ in 0..<3 { #expect(await monitor.check(postmaster, by: soon()) { _ in false } == .noSign) }
-            #expect(await postmaster.goOn(before: nil))
+            #expect(await postmaster.resume(before: nil))
             #expect(await monitor.check(postmaster, by: soon()) { _ in true } != .noSign)
         }
     }

@@ -28,9 +28,9 @@ import Testing
             try await two.clone(from: one)
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
-            var wanted = WantedSlots()
+            var wanted = DesiredSlots()
             wanted.logical = ["l": LogicalSlot(database: "postgres", plugin: "pgoutput")]
-            #expect(try await keep(wanted, one).positions["l"] != nil)
+            #expect(try await keep(wanted, one).slotLSNs["l"] != nil)
             #expect(try await keep(wanted, one).performed == [])
             #expect(try await keep(wanted, two).missing == [])
 
@@ -41,7 +41,7 @@ import Testing
             #expect(try await keep(wanted, two).missing == ["l"])
             let copy = try await LogicalSlotCopy.read(["l", "x"], from: one.endpoint, two.server, by: soon())
             #expect(copy.slots.map(\.name) == ["l"] && copy.slots.first?.plugin == "pgoutput")
-            let horizons = try await LogicalSlotCopy.horizons(of: ["l", "x"], on: one.endpoint, two.server, by: soon())
+            let horizons = try await LogicalSlotCopy.catalogXmins(of: ["l", "x"], on: one.endpoint, two.server, by: soon())
             let horizon = TransactionID(
                 try await one.value("SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = 'l'"))
             #expect(horizon != nil && horizons == ["l": horizon])
@@ -51,7 +51,7 @@ import Testing
             try await two.startFollowing(one)
             #expect(try await self.position(two) == position)
             let round = try await keep(wanted, two)
-            #expect(round.missing == [] && round.horizons["l"] == horizon)
+            #expect(round.missing == [] && round.catalogXmins["l"] == horizon)
 
             // The consumer goes on, and so does the copy.
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 100) AS id")
@@ -67,10 +67,10 @@ import Testing
         }
     }
 
-    private func keep(_ wanted: WantedSlots, _ member: TestMember) async throws -> SlotRound {
+    private func keep(_ wanted: DesiredSlots, _ member: TestMember) async throws -> SlotReconciliationResult {
         let superuser = member.superuser
         let connection = try await SQLConnection.open(superuser, by: soon())
-        let round = try await SlotKeeper.keep(
+        let round = try await SlotReconciler.reconcile(
             wanted, ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true, connection, by: soon(),
             open: { database throws(SQLError) in
                 var there = superuser

@@ -211,7 +211,7 @@ import Testing
             try await old.run((1...40).map { "INSERT INTO t VALUES (\($0), repeat('x', 1500))" })
         } check: { replay in
             #expect(replay.isComplete && replay.transactions.count == 40)
-            let (tail, folder) = (replay.tail, try #require(replay.tail.folder))
+            let (tail, folder) = (replay.tail, try #require(replay.tail.directory))
 
             try DurableFile.move(FilePath("\(folder)/catalog.json"), to: FilePath("\(folder)/aside"))
             let legacy = try await LostReplay(tail, new: replay.new)
@@ -219,7 +219,7 @@ import Testing
             #expect(legacy.script.contains("\n-- INSERT INTO public.t (id, v) VALUES (40, 'xxx"))
             try DurableFile.move(FilePath("\(folder)/aside"), to: FilePath("\(folder)/catalog.json"))
 
-            let wal = try WALFolder(FilePath(folder), timelines: tail.timelines)
+            let wal = try WALDirectory(FilePath(folder), timelines: tail.timelines)
             let file = try #require(wal.file(of: wal.segment(of: tail.fork)))
             #expect(truncate("\(folder)/\(file)", off_t(tail.fork.rawValue % wal.segmentSize + 30000)) == 0)
             let truncated = try await LostReplay(tail, new: replay.new)
@@ -227,7 +227,7 @@ import Testing
             #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
 
             try AtomicFile.write(FilePath("\(folder)/lost.json"), "{")
-            let kept = KeptTails(data: "", wal: "", directory: FilePath(folder).parent)
+            let kept = LostWALRepository(data: "", wal: "", directory: FilePath(folder).parent)
             #expect(kept.unreadable(member: "old").map(\.fork) == [tail.fork])
         }
     }

@@ -22,7 +22,7 @@ struct LostReplay {
 
     init(_ tail: LostTail, new: TestMember) async throws {
         (self.tail, self.new) = (tail, new)
-        let folder = try #require(tail.folder, "\(tail)")
+        let folder = try #require(tail.directory, "\(tail)")
         let bytes = await offPool { () -> [UInt8] in
             var bytes: [UInt8] = []
             TailDecoder.decode(FilePath(folder)) { bytes += ($0.line + "\n").utf8 }
@@ -49,7 +49,7 @@ struct LostReplay {
         let result = try await new.programs.run(
             InstalledServer.folder + "/psql", arguments + options + ["-o", "/dev/null", "-f", "-"],
             input: script ?? self.script, by: soon(300))
-        return result.ending == .exited(0) ? nil : result.errorOutput
+        return result.termination == .exited(0) ? nil : result.errorOutput
     }
 
     /// - Parameters:
@@ -94,10 +94,10 @@ struct LostReplay {
                 Issue.record("the timelines have not diverged")
                 return
             }
-            let keeper = TailKeeper(server: old.server, logger: testLogger, time: time)
-            let tail = await keeper.keep(fork, names: old.rewind.source(leader))
+            let keeper = DivergedWALPreserver(server: old.server, logger: testLogger, time: time)
+            let tail = await keeper.preserve(fork, names: old.rewind.sourceConnection(leader))
             // On a busy machine, the first attempt to read the catalogs can time out.
-            await keeper.nameTables(new.superuser)
+            await keeper.resolvePendingNames(new.superuser)
             try await check(try await LostReplay(tail, new: new))
         }
     }

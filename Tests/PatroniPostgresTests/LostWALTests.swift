@@ -17,12 +17,12 @@ import Testing
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.
     private func loss(of server: TestServer, since fork: LSN) async throws -> (Loss, CommittedRows) {
-        let wal = try WALFolder(FilePath(server.data + "/pg_wal"), timelines: [Timeline(1)])
+        let wal = try WALDirectory(FilePath(server.data + "/pg_wal"), timelines: [Timeline(1)])
         #expect(wal.header.format.version == InstalledServer.version)
-        let reading = TailReading(wal: wal, fork: fork, deadline: soon(), time: time)
-        let (rows, problems) = try reading.rows(from: reading.beginning())
+        let reading = DivergedWALScanner(wal: wal, fork: fork, deadline: soon(), time: time)
+        let (rows, problems) = try reading.countRows(from: reading.findScanStart())
         #expect(problems == [])
-        let names = await TableNames.ask(connection(server), for: rows, by: soon(), time: time)
+        let names = await TableNames.fetch(connection(server), for: rows, by: soon(), time: time)
         #expect(names.problems == [])
         return (Loss(rows, names), rows)
     }
@@ -45,7 +45,7 @@ import Testing
     private func lines(_ loss: Loss) -> [String] {
         loss.tables.map { rows in
             "\(rows.database) \(rows.table) \(rows.inserted) \(rows.updated) \(rows.deleted)"
-                + (rows.fate.map { " \($0.rawValue)" } ?? "")
+                + (rows.tableEvent.map { " \($0.rawValue)" } ?? "")
         }
     }
 
@@ -109,7 +109,7 @@ import Testing
             #expect(rows.end <= (try await position(server)))
 
             let none = try await self.loss(of: server, since: try await position(server)).0
-            #expect(none.isNothing)
+            #expect(none.isEmpty)
         }
     }
 
@@ -144,8 +144,8 @@ import Testing
         }
     }
 
-    func keeper(_ member: TestMember) -> TailKeeper {
-        TailKeeper(server: member.server, logger: testLogger, time: time)
+    func keeper(_ member: TestMember) -> DivergedWALPreserver {
+        DivergedWALPreserver(server: member.server, logger: testLogger, time: time)
     }
 
     @Test func `what pg_rewind throws away is named and kept`() async throws {
@@ -156,8 +156,8 @@ import Testing
         ]
         // The checkpoint after the crash recovery would recycle these files.
         try await split({ $0.controlledParameters["wal_keep_size"] = "0" }, alone: alone) { old, new, fork in
-            let names = old.rewind.source(ServerAddress(new.endpoint))
-            let tail = await keeper(old).keep(fork, names: names)
+            let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
+            let tail = await keeper(old).preserve(fork, names: names)
             #expect(tail.problems == [])
             let loss = try #require(tail.loss)
             #expect(loss.transactions == 5)
@@ -166,17 +166,17 @@ import Testing
                     "postgres public.emptied 0 0 0 replaced", "postgres public.gone 0 0 0 dropped",
                     "postgres public.late 7 0 0 made", "postgres public.t 2 0 1",
                 ])
-            let folder = try #require(tail.folder)
+            let folder = try #require(tail.directory)
             #expect(folder.hasPrefix("\(old.server.files.data).lost/"))
             // Another attempt finds that it is done.
-            #expect(await keeper(old).keep(fork, names: names) == tail)
+            #expect(await keeper(old).preserve(fork, names: names) == tail)
 
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
-            let kept = KeptTails(data: old.server.files.data, wal: old.server.files.wal, directory: nil)
+            let kept = LostWALRepository(data: old.server.files.data, wal: old.server.files.wal, directory: nil)
             #expect(kept.all().map(\.tail) == [tail])
-            let copy = try WALFolder(FilePath(folder), timelines: tail.timelines)
-            let reading = TailReading(wal: copy, fork: tail.fork, deadline: soon(), time: time)
-            let again = try reading.rows(from: try #require(tail.begin)).rows
+            let copy = try WALDirectory(FilePath(folder), timelines: tail.timelines)
+            let reading = DivergedWALScanner(wal: copy, fork: tail.fork, deadline: soon(), time: time)
+            let again = try reading.countRows(from: try #require(tail.begin)).rows
             #expect(again.transactions == 5)
             #expect(again.end == tail.end)
         }
@@ -184,26 +184,26 @@ import Testing
 
     @Test func `a member that lost nothing keeps nothing and says so`() async throws {
         try await split(alone: ["SELECT 1"]) { old, new, fork in
-            let tail = await keeper(old).keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
-            #expect(tail.loss?.isNothing == true)
-            #expect(tail.folder == nil)
-            #expect(tail.sentence == "nothing was lost: old had no transaction that the cluster lacks")
+            let tail = await keeper(old).preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            #expect(tail.loss?.isEmpty == true)
+            #expect(tail.directory == nil)
+            #expect(tail.summary == "nothing was lost: old had no transaction that the cluster lacks")
         }
     }
 
     @Test func `where nothing can be kept the loss is named all the same`() async throws {
         try await split({ $0.lostWAL.size = 1000 }, alone: ["INSERT INTO t VALUES (2)"]) { old, new, fork in
-            let names = old.rewind.source(ServerAddress(new.endpoint))
-            let small = await keeper(old).keep(fork, names: names)
+            let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
+            let small = await keeper(old).preserve(fork, names: names)
             #expect(small.loss?.rows == 1)
-            #expect(small.folder == nil)
+            #expect(small.directory == nil)
             #expect(small.problems.contains { $0.contains("postgresql.lost_wal.size is 1000") })
 
             var server = old.server
             server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
-            let nowhere = await TailKeeper(server: server, logger: testLogger, time: time).keep(fork, names: names)
+            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(fork, names: names)
             #expect(nowhere.loss?.rows == 1)
-            #expect(!nowhere.isWritten)
+            #expect(!nowhere.isPersisted)
             #expect(nowhere.problems.contains { $0.contains("nothing of it could be written down") })
         }
     }

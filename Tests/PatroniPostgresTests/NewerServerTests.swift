@@ -47,7 +47,7 @@ import Testing
         #expect(control.allowsRewind)
         var damaged = bytes
         damaged[40] ^= 1
-        #expect(throws: ControlFile.Problem.wrongChecksum) { try ControlFile.parse(damaged).get() }
+        #expect(throws: ControlFile.ParseError.wrongChecksum) { try ControlFile.parse(damaged).get() }
     }
 
     @Test func `a copy that was never started is nobody's former primary`() async throws {
@@ -57,7 +57,7 @@ import Testing
             let (read, looked) = (try await copy.control.read(by: soon()), await copy.control.inspect(by: soon()))
             await copy.remove()
             #expect(read.state == .startingUp)
-            #expect(looked == .holds(read))
+            #expect(looked == .initialized(read))
         }
     }
 

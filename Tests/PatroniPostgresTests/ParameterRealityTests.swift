@@ -13,7 +13,7 @@ import Testing
     @Test func `the rules are those of this server`() async throws {
         try await withServer { server in
             _ = try await server.start()
-            let rows = try await Inspection(server.settings, .heartbeat).query(
+            let rows = try await ServerInspector(server.settings, .heartbeat).query(
                 """
                 SELECT lower(name) AS name, vartype, unit, min_val, max_val, array_to_string(enumvals, ',') AS words,
                  current_setting('server_version_num') AS version
@@ -31,7 +31,7 @@ import Testing
             let retired = Set(rules.keys).subtracting(names).subtracting(Self.ofSomeBuilds)
             #expect(retired.sorted() == [], "\(version) does not know these any more")
             // Minor versions bring new ones: then the server's programs are asked.
-            let told = await ConfiguredValues.known(server.programs, by: soon())
+            let told = await ConfiguredValues.supportedSettings(server.programs, by: soon())
             let dropped = names.subtracting(rules.keys).subtracting(told).subtracting(Self.ofSomeBuilds)
             #expect(dropped.sorted() == [], "\(version) knows these, and they would be left out")
             for row in rows {

@@ -29,7 +29,7 @@ import Testing
         ("0", "kB", "0"), ("-1", "ms", "-1"), ("5000", "ms", "5s"), ("1", "16MB", "16MB"),
     ])
     func `amounts are shown in the largest unit that fits`(_ setting: String, _ unit: String, _ shown: String) {
-        #expect(ParameterNumber.shown(setting, type: "integer", unit: unit) == shown)
+        #expect(ParameterNumber.formatted(setting, type: "integer", unit: unit) == shown)
     }
 
     @Test func `equal means equal to the server, however it is written`() {
@@ -104,7 +104,7 @@ import Testing
     ]
 
     private func difference(_ wanted: Parameters, previous: Parameters = [:]) -> ParameterDifference {
-        ParameterDifference(wanted: wanted, previous: previous, running: running)
+        ParameterDifference(desired: wanted, previous: previous, running: running)
     }
 
     @Test func `nothing differs when only the spelling does`() {
@@ -154,6 +154,6 @@ import Testing
     }
 
     @Test func `recovery settings and hot_standby are nobody's pending restart`() {
-        #expect(ParameterDifference.names(wanted: ["hot_standby": "on", "restore_command": "x"], previous: [:]) == [])
+        #expect(ParameterDifference.names(desired: ["hot_standby": "on", "restore_command": "x"], previous: [:]) == [])
     }
 }

@@ -14,16 +14,16 @@ import Testing
         _ server: TestServer, _ options: [(name: String, value: String)] = [], sharedOutput: String = "/dev/null"
     ) async throws -> String {
         let launch = server.launch(options)
-        let formerList = await PostmasterFailure.logList(in: FilePath(server.data))
+        let formerList = await PostmasterFailure.logListStamp(in: FilePath(server.data))
         let postmaster = try await Postmaster.start(launch, programs: server.programs)
         var status: Int32?
         if case .exited(let code) = await postmaster.waitUntilReady(by: soon()) { status = code }
         try #require(status != nil, "PostgreSQL runs")
         let version = try #require(DataDirectoryVersion.read(FilePath(server.data)))
         let failure = PostmasterFailure(
-            launch: launch, programs: server.programs, version: version, formerList: formerList,
+            launch: launch, programs: server.programs, version: version, previousLogList: formerList,
             sharedOutput: FilePath(sharedOutput))
-        return await failure.text(status: status, by: soon())
+        return await failure.message(status: status, by: soon())
     }
 
     @Test(arguments: ["on", "off"]) func `a typo is told with its file and line`(collector: String) async throws {
@@ -100,13 +100,13 @@ import Testing
 
             """#
         #expect(
-            ServerLogText(table, format: "csvlog").complaint
+            ServerLogText(table, format: "csvlog").exitReason
                 == "no \"x\" (of two lines line 1); could not load it")
         let objects = """
             {"pid":9,"error_severity":"LOG","message":"listening"}
             {"pid":9,"error_severity":"FATAL","message":"password=secret is wrong","hint":"Mend it."}
             """
-        #expect(ServerLogText(objects, format: "jsonlog").complaint == "password=*** is wrong (Mend it.)")
-        #expect(ServerLogText("LOG:  all is well\n").complaint == nil)
+        #expect(ServerLogText(objects, format: "jsonlog").exitReason == "password=*** is wrong (Mend it.)")
+        #expect(ServerLogText("LOG:  all is well\n").exitReason == nil)
     }
 }

@@ -36,8 +36,8 @@ import Testing
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             #expect(ProcessTable.executable(of: postmaster.pid)?.fileName == ".postgres-wrapped")
             #expect(await attached(server) == postmaster.pid)
-            #expect(ServerPrograms.folder(ofServerIn: FilePath(server.data))?.string == server.directory + "/programs")
-            let environment = Postmaster.ignoringStalePid(in: FilePath(server.data), programName: "postgres")
+            #expect(BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == server.directory + "/programs")
+            let environment = Postmaster.stalePIDEnvironment(in: FilePath(server.data), programName: "postgres")
             #expect(environment.isEmpty, "PostgreSQL would ignore the lock of a server that lives")
 
             // The clock was set since: the server seems to be younger than its file.
@@ -63,7 +63,7 @@ import Testing
             await postmaster.waitForExit()
             #expect(await attached(server) == nil)
             #expect(
-                await Postmaster.terminateLeftovers(
+                await Postmaster.terminateOrphans(
                     dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
@@ -74,7 +74,7 @@ import Testing
         async throws
     {
         try await withServer { server in
-            let shell = try #require(Machine.findProgram("sh"))
+            let shell = try #require(SystemInfo.findExecutable("sh"))
             for (place, isElsewhere) in [("/", true), (server.data, false)] {
                 let stranger = try DetachedProcess.start(
                     shell, ["-c", "cd \(place) && exec sleep 600"], environment: EnvironmentVariables.current)
@@ -82,10 +82,10 @@ import Testing
                 let file = try #require(PostmasterFile("\(stranger.pid)\n\(server.data)\n1000\n"))
                 #expect(
                     file.owner(in: FilePath(server.data), programName: "postgres")
-                        == .stranger(isElsewhere: isElsewhere))
+                        == .unrelated(isElsewhere: isElsewhere))
                 try await server.write(server.data + "/postmaster.pid", "\(stranger.pid)\n\(server.data)\n1000\n")
                 #expect(await attached(server) == nil)
-                let environment = Postmaster.ignoringStalePid(in: FilePath(server.data), programName: "postgres")
+                let environment = Postmaster.stalePIDEnvironment(in: FilePath(server.data), programName: "postgres")
                 #expect(environment == (isElsewhere ? ["PG_GRANDPARENT_PID": "\(stranger.pid)"] : [:]))
                 _ = try stranger.send(SIGKILL)
                 await stranger.waitForExit()
@@ -97,7 +97,7 @@ import Testing
     @Test func `a file that can't be read in time is no sign that nothing runs`() async throws {
         let search = await Postmaster.find(
             dataDirectory: "/tmp/there-is-none", programs: installedPrograms, by: SystemTime().now - .seconds(1))
-        guard case .unclear = search else {
+        guard case .inconclusive = search else {
             Issue.record("\(search)")
             return
         }

@@ -22,7 +22,7 @@ import Testing
             let found = await Postmaster.attach(dataDirectory: server.data, programs: server.programs, by: soon())
             #expect(found?.pid == postmaster.pid)
             #expect(await postmaster.isReady(by: soon()))
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             #expect(try await inspection.query("SHOW work_mem", by: soon()).first?[0] == "5MB")
             await #expect(throws: PostmasterError.self) {
                 try await Postmaster.start(server.launch(), programs: server.programs)
@@ -40,11 +40,11 @@ import Testing
     @Test func `a server that stands still goes on only as long as it may lead`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()
-            await postmaster.hold()
-            #expect(await !postmaster.goOn(before: SystemTime().now))
-            #expect(ProcessTable.entry(postmaster.pid)?.isFrozen == true)
-            #expect(!ProcessTable.children(of: postmaster.pid).contains { !$0.isFrozen })
-            #expect(await postmaster.goOn(before: soon()))
+            await postmaster.suspend()
+            #expect(await !postmaster.resume(before: SystemTime().now))
+            #expect(ProcessTable.entry(postmaster.pid)?.isSuspended == true)
+            #expect(!ProcessTable.children(of: postmaster.pid).contains { !$0.isSuspended })
+            #expect(await postmaster.resume(before: soon()))
             #expect(await postmaster.isReady(by: soon()))
         }
     }
@@ -75,7 +75,7 @@ import Testing
 
     @Test func `a pid file whose pid is a stranger's now is no obstacle`() async throws {
         try await withServer { server in
-            let sleep = try #require(Machine.findProgram("sleep"))
+            let sleep = try #require(SystemInfo.findExecutable("sleep"))
             let stranger = try DetachedProcess.start(sleep, ["60"], environment: [:])
             let text = "\(stranger.pid)\n\(server.data)\n1000\n5432\n/tmp\n127.0.0.1\n  1 2\nready\n"
             try await server.write(server.data + "/postmaster.pid", text)
@@ -91,7 +91,7 @@ import Testing
 
     @Test func `a postmaster that is dead but not reaped yet is no obstacle`() async throws {
         try await withServer { server in
-            let shell = try #require(Machine.findProgram("sh"))
+            let shell = try #require(SystemInfo.findExecutable("sh"))
             // The child ends under a parent that never asks for it: not before the shell, which might ask, has become `sleep`.
             let file = server.data + "/zombie"
             let script = """
@@ -118,7 +118,7 @@ import Testing
     @Test func `after a kill nothing is left, and the next start succeeds`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()
-            let inspection = Inspection(server.settings, .heartbeat)
+            let inspection = ServerInspector(server.settings, .heartbeat)
             // A backend too busy to notice that its postmaster is gone.
             let busy = try await SQLConnection.open(
                 server.settings.localConnection(.heartbeat, statementTimeout: false), by: soon())
@@ -129,14 +129,14 @@ import Testing
             try await eventually("the backend is busy") { ProcessTable.entry(backend)?.state == "R" }
             #expect(await postmaster.clientBackends().map(\.pid) == [backend])
             #expect(
-                await Postmaster.terminateLeftovers(
+                await Postmaster.terminateOrphans(
                     dataDirectory: FilePath(server.data), programs: server.programs, by: soon()) == false, "it lives")
             #expect(try postmaster.process.send(SIGKILL))
             await postmaster.waitForExit()
             #expect(await inspection.status(of: postmaster, by: soon()) == .stopped)
             #expect(ProcessTable.entry(backend)?.isAlive == true)
             #expect(
-                await Postmaster.terminateLeftovers(
+                await Postmaster.terminateOrphans(
                     dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
@@ -153,10 +153,10 @@ import Testing
             let connection = try await SQLConnection.open(server.settings.localConnection(.restAPI), by: soon())
             #expect(await postmaster.clientBackends().count == 1)
             #expect(try !postmaster.signalStop(.smart))
-            let waiting = await postmaster.lookWhileStopping(.inProduction)
+            let waiting = await postmaster.observeShutdown(.inProduction)
             #expect(waiting.clients == 1 && waiting.senders.isEmpty && !waiting.isFrozen)
             #expect(try postmaster.process.send(SIGSTOP))
-            try await eventually("it stands still") { await postmaster.lookWhileStopping(.inProduction).isFrozen }
+            try await eventually("it stands still") { await postmaster.observeShutdown(.inProduction).isFrozen }
             #expect(try postmaster.process.send(SIGCONT))
             await connection.close()
             #expect(await postmaster.process.waitForExit(by: soon()))
@@ -171,7 +171,7 @@ import Testing
     ])
     func `a sender's title tells how far it has sent`(_ title: String, _ position: LSN?) {
         let process = ServerProcess(pid: 1, title: title)
-        #expect(process.isSender && process.sentPosition == position)
+        #expect(process.isSender && process.sentLSN == position)
         #expect(!process.isClientBackend)
         #expect(!ServerProcess(pid: 1, title: "postgres: checkpointer ").isSender)
         let archiver = ServerProcess(pid: 1, title: "postgres: archiver archiving 000000010000000000000003 ")

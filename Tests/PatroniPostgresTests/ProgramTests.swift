@@ -19,9 +19,9 @@ import Testing
     @Test func `output, errors and the exit code come back`() async throws {
         let result = try await shell(#"echo "$X"; echo one >&2; echo two >&2; exit 4"#)
         #expect(result.output == "y z\n")
-        #expect(result.ending == .exited(4) && !result.isSuccess)
-        #expect(result.complaint == "two")
-        #expect(try await shell("kill -9 $$").ending == .signalled(9))
+        #expect(result.termination == .exited(4) && !result.isSuccess)
+        #expect(result.errorSummary == "two")
+        #expect(try await shell("kill -9 $$").termination == .signalled(9))
         let echoed = try await programs.run("cat", [], input: "typed", by: soon())
         #expect(echoed.output == "typed")
     }
@@ -61,10 +61,10 @@ import Testing
 
     @Test func `a program that is killed takes what it started along`() async throws {
         let result = try await shell("sleep 4344 > /dev/null 2>&1 & kill -9 $$", by: soon())
-        #expect(result.ending == .signalled(9))
+        #expect(result.termination == .signalled(9))
         #expect(await areGone("4344"))
         // It may have our pipes, too, as pg_basebackup's helper has.
-        #expect(try await shell("sleep 4345 & kill -9 $$", by: soon()).ending == .signalled(9))
+        #expect(try await shell("sleep 4345 & kill -9 $$", by: soon()).termination == .signalled(9))
         #expect(await areGone("4345"))
     }
 
@@ -90,7 +90,7 @@ import Testing
 
     @Test func `names and directories make paths`() {
         var programs = PostgresPrograms(binDirectory: "/usr/lib/pg/", programNames: ["pg_ctl": "pg_ctl15"])
-        #expect(programs.path(.controlCommand) == "/usr/lib/pg/pg_ctl15")
+        #expect(programs.path(.pgCtl) == "/usr/lib/pg/pg_ctl15")
         #expect(programs.path(.initdb) == "/usr/lib/pg/initdb")
         programs.binDirectory = ""
         #expect(programs.path(.postgres) == "postgres")

@@ -17,10 +17,10 @@ import Testing
         let path: String
         let real = SystemTime()
         /// The lease ends when the file appears.
-        let endsLease: Permission?
+        let endsLease: JobToken?
         private let seen = Mutex<[Bool]>([])
 
-        init(_ path: String, endsLease: Permission? = nil) { (self.path, self.endsLease) = (path, endsLease) }
+        init(_ path: String, endsLease: JobToken? = nil) { (self.path, self.endsLease) = (path, endsLease) }
 
         var looks: [Bool] { seen.withLock { $0 } }
 
@@ -38,8 +38,8 @@ import Testing
         }
     }
 
-    private func promote(_ standby: Postmaster, _ permission: Permission, _ time: Witness) async -> Bool {
-        await Permission.$current.withValue(permission) {
+    private func promote(_ standby: Postmaster, _ permission: JobToken, _ time: Witness) async -> Bool {
+        await JobToken.$current.withValue(permission) {
             do throws(PostmasterError) { try await standby.promote(time: time) } catch { return false }
             return true
         }
@@ -55,13 +55,13 @@ import Testing
             let standby = try await server.start()
             let path = server.data + "/promote"
             // Its end came first.
-            let over = Permission()
+            let over = JobToken()
             over.limitPrimary(until: time.now - .seconds(1))
             let refused = Witness(path)
             #expect(await !promote(standby, over, refused))
             #expect(refused.looks == [false])
             // It came while the file was written.
-            let ending = Permission()
+            let ending = JobToken()
             ending.limitPrimary(until: time.now + .seconds(1000))
             #expect(await !promote(standby, ending, Witness(path, endsLease: ending)))
             #expect(!FileReading.exists(FilePath(path)))
@@ -69,15 +69,15 @@ import Testing
             try await server.write(path, "")
             await standby.withdrawPromotion()
             #expect(!FileReading.exists(FilePath(path)))
-            let inspection = Inspection(server.settings, .heartbeat)
-            #expect(try await inspection.running(by: soon()).isPrimary == false)
+            let inspection = ServerInspector(server.settings, .heartbeat)
+            #expect(try await inspection.queryRunningServer(by: soon()).isPrimary == false)
 
-            let valid = Permission()
+            let valid = JobToken()
             valid.limitPrimary(until: time.now + .seconds(1000))
             let told = Witness(path)
             #expect(await promote(standby, valid, told))
             #expect(told.looks.first == false, "the file stood there before the last look at the lease")
-            try await eventually("it is a primary") { try await inspection.running(by: soon()).isPrimary }
+            try await eventually("it is a primary") { try await inspection.queryRunningServer(by: soon()).isPrimary }
 
             _ = await standby.stop(.immediate, by: soon())
             #expect(await !promote(standby, valid, Witness(path)))

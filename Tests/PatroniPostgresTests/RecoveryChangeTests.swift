@@ -19,7 +19,7 @@ import Testing
     /// What pg_settings says of a standby that was configured for `endpoint`.
     private func running(_ endpoint: Endpoint, conninfoContext: String = "sighup") -> RunningRecovery {
         let recovery = wanted(endpoint)
-        let parameters = RecoveryConfiguration.compared.map { name -> RunningParameter in
+        let parameters = RecoveryConfiguration.comparedSettings.map { name -> RunningParameter in
             let value =
                 name == "primary_conninfo"
                 ? recovery.upstream.map { RecoveryConfiguration.conninfo($0, server).text(version: 150_004) } ?? ""
@@ -38,7 +38,7 @@ import Testing
     private func change(
         to endpoint: Endpoint?, from running: RunningRecovery, isFirstLook: Bool = false
     ) -> RecoveryChange {
-        RecoveryConfiguration.change(to: wanted(endpoint), from: running, server, isFirstLook: isFirstLook)
+        RecoveryConfiguration.requiredChange(to: wanted(endpoint), from: running, server, isFirstCheck: isFirstLook)
     }
 
     @Test func `nothing is done when the standby follows already`() {
@@ -56,10 +56,10 @@ import Testing
         }
         running.receiver = .init(
             conninfo: conninfo + " sslpassword=********", slotName: wanted.parameters["primary_slot_name"])
-        #expect(RecoveryConfiguration.change(to: wanted, from: running, server, isFirstLook: false) == .none)
+        #expect(RecoveryConfiguration.requiredChange(to: wanted, from: running, server, isFirstCheck: false) == .none)
         wanted.upstream?["sslpassword"] = "second"
         #expect(
-            RecoveryConfiguration.change(to: wanted, from: running, server, isFirstLook: false)
+            RecoveryConfiguration.requiredChange(to: wanted, from: running, server, isFirstCheck: false)
                 == .reload(because: ["primary_conninfo: another sslpassword"]))
     }
 

@@ -45,7 +45,7 @@ import Testing
             try FileTree.create(replica.server.settings.passfile.parent)
             let recovery = RecoveryConfiguration.following(primary.endpoint, replica.server, useSlots: false)
             let change = try await replica.configuration.apply(
-                WantedConfiguration(parameters: replica.parameters, recovery: recovery))
+                DesiredConfiguration(parameters: replica.parameters, recovery: recovery))
             #expect(change.needsReload && FileReading.exists(replica.server.settings.passfile))
             #expect(!FileReading.exists(fallback))
         }
@@ -69,11 +69,11 @@ import Testing
             try await new.promote()
             try await old.startFollowing(new)
 
-            let inspection = Inspection(old.server.settings, .heartbeat)
+            let inspection = ServerInspector(old.server.settings, .heartbeat)
             var found: TornRecord?
             try await eventually("the replica to request the missing segment") {
                 found = await TornRecord.find(
-                    on: try await inspection.running(by: soon()), segmentSize: 16 << 20,
+                    on: try await inspection.queryRunningServer(by: soon()), segmentSize: 16 << 20,
                     leader: old.server.settings.replicationConnection(to: new.endpoint), by: soon())
                 return found != nil
             }
@@ -87,7 +87,7 @@ import Testing
     @Test func `an error that rejects every client is not blamed on the agent's login`() async throws {
         try await withServer { server in
             _ = try await server.start([("session_preload_libraries", "no_such_library")])
-            let report = await WriteTrial(settings: server.settings).report(by: soon())
+            let report = await WriteProbe(settings: server.settings).report(by: soon())
             #expect(report?.isBlocked == true)
             #expect(report?.obstacle?.contains("no_such_library") == true)
         }

@@ -51,7 +51,7 @@ import Testing
             #expect(try await two.value("SELECT n FROM t") == "1")
             #expect(try await two.value("SELECT pg_is_in_recovery()") == "t")
             try await eventually("the new timeline") {
-                await database.server.monitor.observe(leaderTimeline: nil, by: soon()).beginning?.reason
+                await database.server.monitor.observe(leaderTimeline: nil, by: soon()).timelineOrigin?.reason
                     == "at restore point \"good\""
             }
 

@@ -61,7 +61,7 @@ import Testing
         #expect(Passfile.text(for: connection) == "a:1:*:u:p\nb:2:*:u:p\n")
         connection["port"] = "1"
         #expect(Passfile.text(for: connection) == "a:1:*:u:p\nb:1:*:u:p\n")
-        #expect(Passfile.holds("b:1:*:u:p\na:1:*:u:p\n", connection))
+        #expect(Passfile.matches("b:1:*:u:p\na:1:*:u:p\n", connection))
     }
 
     @Test func `members are filled by the standby cluster's methods`() async throws {
@@ -88,18 +88,18 @@ import Testing
                 "host": .string(hosts), "port": .string("\(two.endpoint.port),\(one.endpoint.port)"),
             ])
             let address = try #require(ServerAddress(both))
-            #expect(await two.rewind.checkpoint(on: address) == nil, "the primary of the two was found")
+            #expect(await two.rewind.ensureCheckpoint(on: address) == nil, "the primary of the two was found")
             #expect(
-                await two.rewind.check(.standby(Timeline(1), replayed: LSN(1)), against: address, by: soon()) == .same)
+                await two.rewind.checkDivergence(.standby(Timeline(1), replayed: LSN(1)), against: address, by: soon()) == .notDiverged)
             let standby = try #require(
                 ServerAddress(try remote(["host": "127.0.0.1", "port": .int(Int64(two.endpoint.port))])))
-            #expect(await one.rewind.checkpoint(on: standby) != nil)
+            #expect(await one.rewind.ensureCheckpoint(on: standby) != nil)
 
             try await one.stop()
             try await (try await two.postmaster()).promote()
             try await eventually("the promotion") { try await two.value("SELECT pg_is_in_recovery()") == "f" }
             try await two.value("CHECKPOINT")
-            #expect(await one.rewind.checkpoint(on: standby) == nil)
+            #expect(await one.rewind.ensureCheckpoint(on: standby) == nil)
         }
     }
 }

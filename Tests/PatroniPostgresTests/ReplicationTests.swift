@@ -19,8 +19,8 @@ import Testing
             try await one.bootstrap()
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 100) AS id")
             let keeper = try await SQLConnection.open(one.superuser, by: soon())
-            var slots = WantedSlots()
-            slots.physical = ["two": WantedSlot(isExpectedActive: true), "three_x": WantedSlot(isExpectedActive: true)]
+            var slots = DesiredSlots()
+            slots.physical = ["two": DesiredSlot(isExpectedActive: true), "three_x": DesiredSlot(isExpectedActive: true)]
             #expect(try await keep(slots, keeper).performed == [.create("three_x"), .create("two")])
 
             try await two.clone(from: one)
@@ -41,7 +41,7 @@ import Testing
                 return
             }
             let recovery = RecoveryConfiguration.following(one.endpoint, three.server, useSlots: true)
-            let wanted = WantedConfiguration(parameters: three.parameters, recovery: recovery)
+            let wanted = DesiredConfiguration(parameters: three.parameters, recovery: recovery)
             #expect(try await three.configuration.apply(wanted).needsReload)
             try (try await three.postmaster()).reload()
             try await eventually("streaming from the other") {
@@ -60,8 +60,8 @@ import Testing
         }
     }
 
-    private func keep(_ slots: WantedSlots, _ connection: SQLConnection) async throws -> SlotRound {
-        let round = try await SlotKeeper.keep(
+    private func keep(_ slots: DesiredSlots, _ connection: SQLConnection) async throws -> SlotReconciliationResult {
+        let round = try await SlotReconciler.reconcile(
             slots, ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true, connection, by: soon())
         #expect(round.failures == [])
         return round
@@ -72,7 +72,7 @@ import Testing
         let running = try await RunningSettings.recovery(member.configuration, connection, by: soon())
         await connection.close()
         let wanted = RecoveryConfiguration.following(other.endpoint, member.server, useSlots: useSlots)
-        return RecoveryConfiguration.change(to: wanted, from: running, member.server, isFirstLook: false)
+        return RecoveryConfiguration.requiredChange(to: wanted, from: running, member.server, isFirstCheck: false)
     }
 
     @Test func `an idle slot on a replica is moved to where its consumer is`() async throws {
@@ -83,15 +83,15 @@ import Testing
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             let connection = try await SQLConnection.open(two.superuser, by: soon())
-            var slots = WantedSlots()
-            slots.physical = ["one": WantedSlot(isExpectedActive: false)]
+            var slots = DesiredSlots()
+            slots.physical = ["one": DesiredSlot(isExpectedActive: false)]
             #expect(try await keep(slots, connection).performed == [.create("one")])
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 1000) AS id")
             try await two.catchUp(with: one)
             let position = LSN(try await two.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero
             slots.physical["one"]?.position = position
             #expect(try await keep(slots, connection).performed == [.advance("one", to: position)])
-            #expect(try await keep(slots, connection).positions["one"] == position)
+            #expect(try await keep(slots, connection).slotLSNs["one"] == position)
             await connection.close()
         }
     }
@@ -105,7 +105,7 @@ import Testing
             try await two.startFollowing(one)
             #expect(try await two.value("SHOW max_connections") == "60")
             let pid = try await two.postmaster().pid
-            await #expect(throws: RemovalError.serverRuns(pid: pid)) {
+            await #expect(throws: RemovalError.serverRunning(pid: pid)) {
                 try await DataDirectoryRemoval.remove(two.server.files.data)
             }
             // The file says what was asked for, the command line what was needed.
@@ -119,9 +119,9 @@ import Testing
             try await one.bootstrap()
             let connection = try await SQLConnection.open(one.superuser, by: soon())
             func difference(_ wanted: Parameters) async throws -> ParameterDifference {
-                let names = ParameterDifference.names(wanted: wanted, previous: one.parameters)
+                let names = ParameterDifference.names(desired: wanted, previous: one.parameters)
                 let running = try await RunningSettings.read(names, connection, by: soon())
-                return ParameterDifference(wanted: wanted, previous: one.parameters, running: running)
+                return ParameterDifference(desired: wanted, previous: one.parameters, running: running)
             }
             #expect(try await difference(one.parameters).messages == [])
             #expect(!(try await difference(one.parameters).needsReload))
@@ -134,7 +134,7 @@ import Testing
             let found = try await difference(wanted)
             #expect(
                 found.pendingRestart.json == ["shared_buffers": ["old_value": "16MB", "new_value": "32MB"]])
-            _ = try await one.configuration.apply(WantedConfiguration(parameters: wanted))
+            _ = try await one.configuration.apply(DesiredConfiguration(parameters: wanted))
             try (try await one.postmaster()).reload()
             try await eventually("the reload") { try await one.value("SHOW work_mem") == "5MB" }
             let pending = try await RunningSettings.pendingRestart(

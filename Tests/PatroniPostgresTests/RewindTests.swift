@@ -43,8 +43,8 @@ import Testing
             }
             try await new.promote()
             #expect(
-                await old.rewind.check(try await position(of: old), against: ServerAddress(new.endpoint), by: soon())
-                    == .same)
+                await old.rewind.checkDivergence(try await position(of: old), against: ServerAddress(new.endpoint), by: soon())
+                    == .notDiverged)
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
         }
@@ -64,7 +64,7 @@ import Testing
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
             #expect(try await old.control.read(by: soon()).state == .shutDown)
             guard
-                case .diverged = await old.rewind.check(
+                case .diverged = await old.rewind.checkDivergence(
                     try await position(of: old), against: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("the old primary has a row that the new one never had")
@@ -87,14 +87,14 @@ import Testing
 
             let running = LocalPosition.standby(
                 Timeline(1), replayed: LSN(try await three.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero)
-            guard case .diverged = await three.rewind.check(running, against: ServerAddress(two.endpoint), by: soon())
+            guard case .diverged = await three.rewind.checkDivergence(running, against: ServerAddress(two.endpoint), by: soon())
             else {
                 Issue.record("the running standby replayed what the new primary never had")
                 return
             }
             try await three.stop()
             guard
-                case .diverged = await three.rewind.check(
+                case .diverged = await three.rewind.checkDivergence(
                     try await position(of: three), against: ServerAddress(two.endpoint), by: soon())
             else {
                 Issue.record("the stopped standby replayed what the new primary never had")
@@ -108,7 +108,7 @@ import Testing
             // A typo is no reason to give the data up.
             let file = three.server.files.baseConfiguration
             _ = try await three.programs.run("sh", ["-c", "echo 'shared_bufers = 1' >>'\(file)'"], by: soon())
-            guard case .notNow(let why) = await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60)) else {
+            guard case .postponed(let why) = await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60)) else {
                 Issue.record("the rewind failed for good")
                 return
             }
@@ -133,7 +133,7 @@ import Testing
             try await two.value("CHECKPOINT")
             try await three.stop()
             for local in [standby, try await position(of: three)] {
-                guard case .forked = await three.rewind.check(local, against: ServerAddress(two.endpoint), by: soon())
+                guard case .forked = await three.rewind.checkDivergence(local, against: ServerAddress(two.endpoint), by: soon())
                 else {
                     Issue.record("\(local): another timeline 2 was taken for the leader's")
                     continue
@@ -193,10 +193,10 @@ import Testing
     }
 
     private func check(_ member: TestMember, _ local: LocalPosition, _ leader: ServerAddress) async -> String {
-        let verdict = await member.rewind.check(local, against: leader, by: soon())
+        let verdict = await member.rewind.checkDivergence(local, against: leader, by: soon())
         return switch verdict {
         case .forked: "forked"
-        case .same: "same"
+        case .notDiverged: "same"
         default: "\(verdict)"
         }
     }
@@ -205,18 +205,18 @@ import Testing
         try await pair { old, new in
             let local = LocalPosition.standby(Timeline(1), replayed: LSN(1))
             guard
-                case .unknown(let why) = await old.rewind.check(local, against: ServerAddress(new.endpoint), by: soon())
+                case .unknown(let why) = await old.rewind.checkDivergence(local, against: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("a standby was taken for the leader")
                 return
             }
             #expect(!why.isEmpty)
             try await new.stop()
-            guard case .unknown = await old.rewind.check(local, against: ServerAddress(new.endpoint), by: soon()) else {
+            guard case .unknown = await old.rewind.checkDivergence(local, against: ServerAddress(new.endpoint), by: soon()) else {
                 Issue.record("a stopped server was taken for the leader")
                 return
             }
-            guard case .notNow = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon()) else {
+            guard case .postponed = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon()) else {
                 Issue.record("rewound from a stopped server")
                 return
             }
@@ -232,7 +232,7 @@ import Testing
             try await ours.stop()
             let local = try await position(of: ours)
             func whyUnknown() async -> String? {
-                let verdict = await ours.rewind.check(
+                let verdict = await ours.rewind.checkDivergence(
                     local, against: ServerAddress(foreign.endpoint), by: soon())
                 return if case .unknown(let why) = verdict { why } else { nil }
             }
@@ -260,7 +260,7 @@ import Testing
             try await member.value("SELECT pg_switch_wal()")
             try await eventually("a segment that waits") {
                 let files = member.server.files
-                return !(await WalArchiving(files: files, programs: member.programs, logger: testLogger).ready())
+                return !(await OfflineWALArchiver(files: files, programs: member.programs, logger: testLogger).pendingFiles())
                     .isEmpty
             }
             try await member.crash()

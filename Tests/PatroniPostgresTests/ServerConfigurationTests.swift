@@ -36,7 +36,7 @@ extension LocalServer {
 @Suite struct ServerConfigurationTextTests {
     @Test func `postgresql.conf of a primary`() {
         let server = LocalServer.sample()
-        let wanted = WantedConfiguration(parameters: ServerParameters.wanted(server))
+        let wanted = DesiredConfiguration(parameters: ServerParameters.desired(server))
         let (text, warnings) = ServerConfiguration(server).text(wanted)
         #expect(warnings == [])
         #expect(
@@ -77,7 +77,7 @@ extension LocalServer {
 
     @Test func `a standby has a recovery section`() {
         let server = LocalServer.sample()
-        var wanted = WantedConfiguration(parameters: [:])
+        var wanted = DesiredConfiguration(parameters: [:])
         wanted.recovery = RecoveryConfiguration.following(
             Endpoint(host: "10.0.0.2", port: 5433, database: "postgres"), server, useSlots: true)
         let text = ServerConfiguration(server).text(wanted).text
@@ -116,7 +116,7 @@ extension LocalServer {
     @Test func `recovery settings among the ordinary ones move to the recovery section`() {
         var server = LocalServer.sample()
         server.settings.parameters["restore_command"] = "cp /wal/%f %p"
-        var wanted = WantedConfiguration(parameters: ServerParameters.wanted(server))
+        var wanted = DesiredConfiguration(parameters: ServerParameters.desired(server))
         #expect(!ServerConfiguration(server).text(wanted).text.contains("restore_command"))
         wanted.recovery = RecoveryConfiguration.following(nil as Endpoint?, server, useSlots: false)
         #expect(ServerConfiguration(server).text(wanted).text.contains("restore_command = 'cp /wal/%f %p'"))
@@ -140,22 +140,22 @@ extension LocalServer {
     @Test func `wal_keep_segments become wal_keep_size`() {
         var server = LocalServer.sample()
         server.settings.controlledParameters["wal_keep_segments"] = 20
-        #expect(ServerParameters.wanted(server)["wal_keep_size"] == "320MB")
+        #expect(ServerParameters.desired(server)["wal_keep_size"] == "320MB")
         server.settings.controlledParameters["wal_keep_size"] = "1GB"
-        #expect(ServerParameters.wanted(server)["wal_keep_size"] == "1GB")
+        #expect(ServerParameters.desired(server)["wal_keep_size"] == "1GB")
     }
 
     @Test func `in synchronous mode the cluster decides about the names`() {
         var server = LocalServer.sample()
         server.settings.parameters["synchronous_standby_names"] = "mine"
-        #expect(ServerParameters.wanted(server)["synchronous_standby_names"] == "mine")
-        #expect(ServerParameters.wanted(server, synchronous: .managed("ours"))["synchronous_standby_names"] == "ours")
-        #expect(ServerParameters.wanted(server, synchronous: .managed(nil))["synchronous_standby_names"] == nil)
+        #expect(ServerParameters.desired(server)["synchronous_standby_names"] == "mine")
+        #expect(ServerParameters.desired(server, synchronous: .managed("ours"))["synchronous_standby_names"] == "ours")
+        #expect(ServerParameters.desired(server, synchronous: .managed(nil))["synchronous_standby_names"] == nil)
     }
 
     @Test func `the postmaster's command line`() {
         let server = LocalServer.sample()
-        let launch = ServerParameters.launch(server, ServerParameters.wanted(server))
+        let launch = ServerParameters.launch(server, ServerParameters.desired(server))
         #expect(launch.dataDirectory == "/data/postgresql0")
         #expect(launch.configurationFile == "/data/postgresql0/postgresql.conf")
         #expect(
@@ -227,7 +227,7 @@ extension LocalServer {
     }
 
     @Test func `a custom bootstrap opens local access only`() {
-        let text = HostBasedAuthentication.trust(LocalServer.sample().settings)
+        let text = HostBasedAuthentication.trustRules(LocalServer.sample().settings)
         #expect(text.contains("local\treplication\treplicator\t\ttrust\nlocal\tall\tpostgres\t\ttrust\n"))
         #expect(text.contains("host\tall\tpostgres\tsamehost\ttrust\n"))
     }

@@ -26,7 +26,7 @@ import Testing
             try await one.bootstrap()
             try await one.value("CREATE ROLE plain; ALTER DATABASE postgres SET role = plain")
             let leader = two.server.connection(toLeader: ServerAddress(one.endpoint), as: two.server.rewindUser)
-            let row = try await SQLConnection.ask(
+            let row = try await SQLConnection.queryOnce(
                 leader, "SELECT 'ü'::bytea, length('ü'), date '2020-02-01'", by: soon(), time: time
             ).first
             #expect((0...2).map { row?[$0] } == ["\\xc3bc", "1", "2020-02-01"])
@@ -43,7 +43,7 @@ import Testing
             let rows = try await RunningSettings.read(Array(Self.defaults.keys), connection, by: soon())
             #expect(Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0.setting) }) == Self.defaults)
             #expect(try await connection.query("SELECT current_user", by: soon()).first?[0] == "admin")
-            let report = await WriteTrial(settings: one.server.settings).report(by: soon())
+            let report = await WriteProbe(settings: one.server.settings).report(by: soon())
             #expect(report?.outcome == .readOnly("default_transaction_read_only"))
         }
     }

@@ -60,7 +60,7 @@ private final class SilentHost: Sendable {
             parameters["port"] = "\(silent.port),\(server.settings.port)"
             let connection = try await SQLConnection.open(parameters, by: soon())
             #expect(try await connection.query("SELECT 1 AS one", by: soon()).first?["one"] == "1")
-            #expect(await connection.place == ServerAddress(host: "127.0.0.1", port: "\(server.settings.port)"))
+            #expect(await connection.serverAddress == ServerAddress(host: "127.0.0.1", port: "\(server.settings.port)"))
             await connection.close()
 
             parameters["dbname"] = "none"

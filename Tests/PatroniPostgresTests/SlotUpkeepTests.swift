@@ -20,7 +20,7 @@ import Testing
     private func arrange(
         _ database: LocalDatabase, on member: MemberName, leader: TestMember, slots: JSONObject,
         positions: [String: LSN] = [:]
-    ) async -> ServerLook {
+    ) async -> ServerObservation {
         var cluster = Cluster()
         var primary = Member(name: leader.server.name)
         primary.connectionURL = "postgres://127.0.0.1:\(leader.endpoint.port)/postgres"
@@ -28,7 +28,7 @@ import Testing
         cluster.leader = Leader(name: primary.name)
         cluster.configuration = StoredConfiguration(values: ["slots": .object(slots)], version: KeyVersion(1))
         cluster.status.slots = positions
-        let wishes = SlotWishes(
+        let wishes = SlotRequirements(
             cluster: cluster, me: member, tags: Tags(), settings: ClusterSettings(), isLeader: member == primary.name,
             mayCleanHorizons: true)
         await database.server.slots.reconcileSlots(wishes, by: soon())

@@ -63,15 +63,15 @@ import Testing
             try await one.catchUp(with: two)
             let connection = try await SQLConnection.open(one.superuser, by: soon())
             func leftovers() async throws -> [String] {
-                try await SlotKeeper.keep(
-                    WantedSlots(), ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true,
+                try await SlotReconciler.reconcile(
+                    DesiredSlots(), ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true,
                     connection,
                     by: soon()
-                ).leftovers
+                ).staleFailoverSlots
             }
             #expect(try await leftovers() == ["both", "mine"])
-            let dropped = try await SlotKeeper.dropLeftovers(
-                ["both", "mine"], madeAgainFrom: two.endpoint, one.server, connection, by: soon())
+            let dropped = try await SlotReconciler.dropStaleFailoverSlots(
+                ["both", "mine"], resyncedFrom: two.endpoint, one.server, connection, by: soon())
             #expect(dropped == ["both"])
             #expect(try await leftovers() == ["mine"])
             await connection.close()

@@ -31,12 +31,12 @@ import Testing
         }
     }
 
-    private static func find(_ directory: String) async -> StrayProgram? {
-        await StrayProgram.find(workingOn: FilePath(directory), programs, by: SystemTime().now + .seconds(100))
+    private static func find(_ directory: String) async -> OrphanedTool? {
+        await OrphanedTool.find(workingOn: FilePath(directory), programs, by: SystemTime().now + .seconds(100))
     }
 
     @Test func `a copy that goes on is waited for`() async throws {
-        let directory = "/tmp/stray-\(Machine.processID)-copy"
+        let directory = "/tmp/stray-\(SystemInfo.processID)-copy"
         try Self.begin(directory, isHelper: false)
         await Self.until { !Self.all(directory).isEmpty }
         let stray = await Self.find(directory)
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func `a helper whose program is gone is ended`() async throws {
-        let directory = "/tmp/stray-\(Machine.processID)-helper"
+        let directory = "/tmp/stray-\(SystemInfo.processID)-helper"
         try Self.begin(directory, isHelper: true)
         await Self.until { !Self.all(directory).isEmpty }
         await Self.until { await Self.find(directory) == nil }

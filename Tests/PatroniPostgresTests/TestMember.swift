@@ -21,7 +21,7 @@ final class TestMember: Sendable {
 
     init(_ name: MemberName, _ change: (inout PostgresSettings) -> Void = { _ in }) throws {
         directory = try makePostgresDirectory()
-        let port = Int(try #require(Machine.freePort()))
+        let port = Int(try #require(SystemInfo.freePort()))
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port,
             connectAddress: Endpoint(host: "127.0.0.1", port: port, database: "postgres"),
@@ -55,7 +55,7 @@ final class TestMember: Sendable {
 
     var endpoint: Endpoint { server.settings.connectAddress }
     var configuration: ServerConfiguration { ServerConfiguration(server) }
-    var parameters: Parameters { ServerParameters.wanted(server) }
+    var parameters: Parameters { ServerParameters.desired(server) }
     var superuser: ConnectionString {
         ConnectionString(to: endpoint, as: server.settings.superuser, database: "postgres")
     }
@@ -79,13 +79,13 @@ final class TestMember: Sendable {
     }
 
     func startAsPrimary() async throws {
-        _ = try await configuration.apply(WantedConfiguration(parameters: parameters))
+        _ = try await configuration.apply(DesiredConfiguration(parameters: parameters))
         try await start(parameters)
     }
 
     func startFollowing(_ other: TestMember?, useSlots: Bool = false) async throws {
         let recovery = RecoveryConfiguration.following(other?.endpoint, server, useSlots: useSlots)
-        _ = try await configuration.apply(WantedConfiguration(parameters: parameters, recovery: recovery))
+        _ = try await configuration.apply(DesiredConfiguration(parameters: parameters, recovery: recovery))
         let report = try await control.report(by: soon())
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         try await start(ServerParameters.raisedForStandby(parameters, controlData: lines).parameters)
@@ -113,7 +113,7 @@ final class TestMember: Sendable {
     /// SIGKILL, as after a crash.
     func crash() async throws {
         _ = await (try postmaster()).kill(by: soon())
-        _ = await Postmaster.terminateLeftovers(dataDirectory: server.files.data, programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.data, programs: programs, by: soon(10))
     }
 
     func promote() async throws {
@@ -147,7 +147,7 @@ final class TestMember: Sendable {
         {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateLeftovers(dataDirectory: server.files.data, programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.data, programs: programs, by: soon(10))
         try? FileTree.remove(FilePath(directory))
     }
 }

@@ -101,12 +101,12 @@ final class TestServer: Sendable {
         if let postmaster = await Postmaster.attach(dataDirectory: data, programs: programs, by: soon()) {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateLeftovers(dataDirectory: FilePath(data), programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: FilePath(data), programs: programs, by: soon(10))
         try? FileTree.remove(FilePath(directory))
     }
 
     private static func settings(_ directory: String) throws -> PostgresSettings {
-        let port = Int(try #require(Machine.freePort()))
+        let port = Int(try #require(SystemInfo.freePort()))
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port, connectAddress: Endpoint(host: "127.0.0.1", port: port),
             dataDirectory: FilePath(directory + "/data"), passfile: FilePath(directory + "/pgpass"))

@@ -15,17 +15,17 @@ import Testing
         ("  x  ''  y", ["x", "", "y"]), ("a'b'\"c\"", ["abc"]),
     ])
     func `commands are split as a shell splits them`(_ text: String, _ words: [String]) {
-        let command = CommandWords(text)
+        let command = ParsedCommand(text)
         #expect(command.map { [$0.executable] + $0.arguments } == words)
     }
 
     @Test(arguments: ["", "  ", "'open", "a \"open", "a\\"])
     func `what has no words is refused`(_ text: String) {
-        #expect(CommandWords(text) == nil)
+        #expect(ParsedCommand(text) == nil)
     }
 
     @Test func `archive commands name the file and its path`() {
-        #expect(ArchiveCommand.text("cp %p /a/%f %%x %q", path: "/w/1", file: "1") == "cp /w/1 /a/1 %x %q")
+        #expect(ArchiveCommand.expand("cp %p /a/%f %%x %q", path: "/w/1", file: "1") == "cp /w/1 /a/1 %x %q")
     }
 }
 
@@ -100,14 +100,14 @@ import Testing
     }
 
     @Test func `WAL segments are told from other files`() {
-        #expect(WalArchiving.isSegment("000000010000000000000003"))
-        #expect(WalArchiving.isSegment("000000010000000000000003.partial"))
-        #expect(!WalArchiving.isSegment("00000002.history"))
+        #expect(OfflineWALArchiver.isSegment("000000010000000000000003"))
+        #expect(OfflineWALArchiver.isSegment("000000010000000000000003.partial"))
+        #expect(!OfflineWALArchiver.isSegment("00000002.history"))
         for name in ["00000002.history", "000000010000000000000003", "000000010000000000000003.00000028.backup"] {
-            #expect(WalArchiving.isArchived(name))
+            #expect(OfflineWALArchiver.isArchivable(name))
         }
         for name in ["patroni.history", "2.history", "00000002.history.tmp", "archive_status"] {
-            #expect(!WalArchiving.isArchived(name))
+            #expect(!OfflineWALArchiver.isArchivable(name))
         }
     }
 }

@@ -21,19 +21,19 @@ import Testing
     private func restartWithBacklog(_ replica: TestServer, of server: TestServer, _ primary: Postmaster) async throws {
         let delay = [(name: "recovery_min_apply_delay", value: "1h")]
         let first = try await replica.start(delay)
-        let (onPrimary, onReplica) = (Inspection(server.settings, .heartbeat), Inspection(replica.settings, .heartbeat))
+        let (onPrimary, onReplica) = (ServerInspector(server.settings, .heartbeat), ServerInspector(replica.settings, .heartbeat))
         for sql in ["CREATE TABLE public.t (n int)", "SELECT pg_switch_wal()", "INSERT INTO public.t VALUES (1)"] {
             _ = try await onPrimary.query(sql, by: soon())
         }
-        let committed = try await onPrimary.running(by: soon()).position
+        let committed = try await onPrimary.queryRunningServer(by: soon()).position
         try await eventually("the replica has received the commit") {
-            try await onReplica.running(by: soon()).standby?.received ?? .zero >= committed
+            try await onReplica.queryRunningServer(by: soon()).standby?.received ?? .zero >= committed
         }
         _ = await primary.stop(.immediate, by: soon())
         _ = await first.stop(.immediate, by: soon())
         _ = try await replica.start(delay)
 
-        let reported = try await onReplica.running(by: soon())
+        let reported = try await onReplica.queryRunningServer(by: soon())
         #expect(reported.standby?.received == nil)
         #expect(reported.position < committed)
         let status = await UnreplayedWAL(dataDirectory: FilePath(replica.data), time: time).adding(

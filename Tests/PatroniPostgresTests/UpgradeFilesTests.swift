@@ -36,14 +36,14 @@ import Testing
 
     private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
         ConvertedDatabase(
-            identifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, programs: "/usr/17/bin",
+            identifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, binDirectory: "/usr/17/bin",
             retired: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
     }
 
     @Test func `the directories are siblings of the real data directory`() async throws {
         try await with { root, layout in
             #expect(layout.workspace.path == root.appending("data.upgrade"))
-            #expect(layout.obstacles(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
+            #expect(layout.blockers(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
             try #require(symlink("missing/", "\(root)/link") == 0)
             #expect(
                 UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).staged == root.appending("missing.upgrade-data")
@@ -58,9 +58,9 @@ import Testing
             for (target, link) in [("space", "pg_tblspc/1"), ("data/inner", "pg_wal"), ("space", "base")] {
                 try #require(symlink("\(root)/\(target)", "\(root)/data/\(link)") == 0)
             }
-            let found = layout.obstacles(version: 17)
+            let found = layout.blockers(version: 17)
             for name in ["space/PG_17_1", "data/inner", "data/base"] { #expect(found.contains { $0.contains(name) }) }
-            #expect(UpgradeLayout(dataDirectory: FilePath("\(root)/a$b")).obstacles(version: 17).count == 1)
+            #expect(UpgradeLayout(dataDirectory: FilePath("\(root)/a$b")).blockers(version: 17).count == 1)
         }
     }
 
@@ -74,13 +74,13 @@ import Testing
                     "data.upgrade-data/pg_hba.conf": "trust", "data.upgrade-data/pg_ident.conf": "initdb",
                 ], in: root)
             try #require(symlink("../rules", "\(root)/data/pg_hba.conf") == 0)
-            let files = CarriedFiles(
+            let files = AuxiliaryFileCopier(
                 old: layout.data, new: layout.staged, logDirectories: [layout.data.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
                 try FileReading.names(in: layout.staged)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
-            #expect(FileReading.link(FilePath("\(layout.staged)/pg_hba.conf")) == "../rules")
+            #expect(FileReading.linkTarget(FilePath("\(layout.staged)/pg_hba.conf")) == "../rules")
             #expect(
                 text(layout.staged, "pg_hba.conf") == "strict" && text(layout.staged, "tls/deep/server.key") == "key")
             #expect(text(layout.staged, "log/old.log") == nil && text(layout.staged, "PG_VERSION") == "17\n")
@@ -108,22 +108,22 @@ import Testing
             try write(["wal/\(old)": "old", "wal/archive_status/\(old).ready": "", "wal/notes": ""], in: root)
             try write(["pg_wal/\(new)": "new"], in: layout.staged)
             try #require(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
-            let wal = try #require(try SeparateWAL(layout).save())
+            let wal = try #require(try ExternalWALDirectory(layout).save())
             let (converted, retired) = (try converted(root, wal: wal), root.appending("data-old-15"))
             try converted.write(in: layout)
             #expect(ConvertedDatabase.read(in: layout) == converted)
             if steps > 0 { try DurableFile.move(layout.data, to: retired) }
-            if steps > 1 { try SeparateWAL(layout).handOver(wal, retired: retired) }
-            if steps > 2 { try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data) }
+            if steps > 1 { try ExternalWALDirectory(layout).handOver(wal, retired: retired) }
+            if steps > 2 { try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data) }
             if steps > 3 { try DurableFile.move(layout.staged, to: layout.data) }
-            #expect(try converted.exchange(in: layout, programs: "/usr/15/bin") == retired)
+            #expect(try converted.swapIntoPlace(in: layout, programs: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
-            #expect(FileReading.link(FilePath("\(root)/data/pg_wal")) == wal)
+            #expect(FileReading.linkTarget(FilePath("\(root)/data/pg_wal")) == wal)
             #expect(try FileReading.names(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
             #expect(!FileReading.exists(layout.workspace.path))
             #expect(
-                ProgramsNote.read(FilePath("\(root)/data"))
-                    == ProgramsNote(configured: "/usr/15/bin", folder: "/usr/17/bin"))
+                BinDirectoryOverride.read(FilePath("\(root)/data"))
+                    == BinDirectoryOverride(configured: "/usr/15/bin", directory: "/usr/17/bin"))
         }
     }
 
@@ -132,7 +132,7 @@ import Testing
             try FileTree.remove(layout.staged)
             let marker = #"{"identifier":"7000000000000000002","old_version":15,"bin_dir":"/usr/17/bin"}"#
             try write(["data/PG_VERSION": "17\n", "converted": marker], in: layout.workspace.path)
-            _ = try #require(ConvertedDatabase.read(in: layout)).exchange(in: layout, programs: "/usr/15/bin")
+            _ = try #require(ConvertedDatabase.read(in: layout)).swapIntoPlace(in: layout, programs: "/usr/15/bin")
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(root, "data-old-15/PG_VERSION") == "15\n")
         }
     }
@@ -142,21 +142,21 @@ import Testing
             try write(["data/global/pg_control.old": "old"], in: root)
             try converted(root).write(in: layout)
             try DurableFile.move(layout.data, to: FilePath("\(root)/aside"))
-            await #expect(throws: (any Error).self) { try await layout.withdraw(time: SystemTime()) }
+            await #expect(throws: (any Error).self) { try await layout.rollBack(time: SystemTime()) }
             #expect(text(layout.staged, "PG_VERSION") == "17\n")
             try DurableFile.move(FilePath("\(root)/aside"), to: layout.data)
-            try await layout.withdraw(time: SystemTime())
+            try await layout.rollBack(time: SystemTime())
             #expect(try FileReading.names(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
         }
     }
 
     @Test func `the cleanup ends the upgrade's processes, and none that only names its directory`() async throws {
         try await with { _, layout in
-            let arguments = ["-f", layout.workspace.path.appending(UpgradeWorkspace.localAccess).string]
+            let arguments = ["-f", layout.workspace.path.appending(UpgradeWorkspace.hbaFileName).string]
             let reader = try DetachedProcess.start("/usr/bin/tail", arguments, environment: [:])
             defer { _ = try? reader.send(SIGKILL) }
             let tool = try DetachedProcess.start(
-                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.marker: layout.workspace.path.string])
+                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.markerVariable: layout.workspace.path.string])
             defer { _ = try? tool.send(SIGKILL) }
             try await layout.workspace.terminateProcesses(on: [layout.data], time: SystemTime())
             #expect(tool.hasExited && !reader.hasExited)
@@ -166,9 +166,9 @@ import Testing
     @Test func `the configured bin_dir is overridden until somebody changes it`() async throws {
         try await with { root, layout in
             let data = layout.data.string
-            try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: FilePath(data))
+            try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: FilePath(data))
             // The second upgrade finds the first one's binaries in use.
-            try ProgramsNote.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: FilePath(data))
+            try BinDirectoryOverride.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: FilePath(data))
             func folder(_ configured: String) throws -> String? {
                 try write(["patroni.yml": "postgresql: {data_dir: '\(data)', bin_dir: '\(configured)'}\n"], in: root)
                 return try ConfigurationLoader(path: "\(root)/patroni.yml", environment: [:]).load()

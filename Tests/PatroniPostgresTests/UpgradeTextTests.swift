@@ -11,7 +11,7 @@ import Testing
 @Suite struct UpgradeTextTests {
     @Test func `programs of another version are looked for where packages have them`() {
         func folders(_ folder: String) -> [String] {
-            PostgresPrograms(binDirectory: FilePath(folder)).likelyFolders(of: 17, insteadOf: 15).map(\.string)
+            PostgresPrograms(binDirectory: FilePath(folder)).candidateDirectories(of: 17, insteadOf: 15).map(\.string)
         }
         #expect(folders("/usr/lib/postgresql/15/bin").first == "/usr/lib/postgresql/17/bin")
         #expect(folders("/usr/pgsql-15/bin").first == "/usr/pgsql-17/bin")
@@ -25,7 +25,7 @@ import Testing
             \t 1: ?column? = "setting search_path="$user", public"\t(typeid = 25, len = -1, typmod = -1, byval = f)
             \t 1: ?column? = "extension uuid-ossp=1.1"\t(typeid = 25, len = -1, typmod = -1, byval = f)
             """
-        let offer = VersionOffer(singleUserOutput: text)
+        let offer = VersionCapabilities(singleUserOutput: text)
         #expect(offer.defaults == ["work_mem": "4096", "search_path": "\"$user\", public"])
         #expect(offer.extensions == ["uuid-ossp": "1.1"])
         #expect(offer.changedDefaults(from: ["work_mem": "1024", "search_path": ""]) == ["work_mem 1024 → 4096"])
@@ -88,8 +88,8 @@ import Testing
                 /data.upgrade/data/pg_upgrade_output.d/20261224/loadable_libraries.txt
             Failure, exiting
             """
-        let result = ProgramResult(ending: .exited(1), output: output, errorOutput: "")
-        let text = PgUpgrade.complaint(result, ["could not load library \"$libdir/hstore\""])
+        let result = ProgramResult(termination: .exited(1), output: output, errorOutput: "")
+        let text = PgUpgrade.errorSummary(result, ["could not load library \"$libdir/hstore\""])
         #expect(text.hasPrefix("Checking for presence of required libraries") && text.hasSuffix("hstore\""))
         #expect(!text.contains("cluster versions") && !text.contains("\n"))
     }

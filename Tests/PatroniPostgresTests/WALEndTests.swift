@@ -18,8 +18,8 @@ import Testing
         try #require(LSN(try await member.value("SELECT pg_current_wal_insert_lsn()") ?? ""))
     }
 
-    private func folder(_ member: TestMember) throws -> WALFolder {
-        try WALFolder(member.server.files.wal, timelines: [Timeline(1)])
+    private func folder(_ member: TestMember) throws -> WALDirectory {
+        try WALDirectory(member.server.files.wal, timelines: [Timeline(1)])
     }
 
     /// Fills `count` pages with zeros, beginning with the second page after `position`.
@@ -47,9 +47,9 @@ import Testing
             try await member.startAsPrimary()
             for id in 1...3 { try await member.value("INSERT INTO t VALUES (\(id))") }
 
-            let reading = TailReading(wal: try folder(member), fork: fork, deadline: soon(), time: time)
+            let reading = DivergedWALScanner(wal: try folder(member), fork: fork, deadline: soon(), time: time)
             #expect(reading.mayHaveTransactions())
-            let (rows, problems) = try reading.rows(from: reading.beginning())
+            let (rows, problems) = try reading.countRows(from: reading.findScanStart())
             #expect(rows.transactions == 3)
             #expect(problems == [])
         }
@@ -72,11 +72,11 @@ import Testing
             { old, new, fork in
                 // The first record has 13 pages, so this erases its end and the commit after it.
                 try erasePages(14, after: damaged, of: old)
-                let tail = await tests.keeper(old).keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
+                let tail = await tests.keeper(old).preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
                 #expect(tail.loss?.transactions == (hasLaterCommit ? 1 : nil))
                 #expect(tail.problems.contains { $0.hasPrefix("could not read the WAL at") })
-                #expect(try #require(tail.end) >= fork.reached)
-                #expect(tail.folder != nil)
+                #expect(try #require(tail.end) >= fork.minimumEnd)
+                #expect(tail.directory != nil)
             })
     }
 
@@ -84,12 +84,12 @@ import Testing
         let tests = LostWALTests()
         try await tests.split(alone: ["SELECT pg_switch_wal()", "INSERT INTO t VALUES (2)"]) { old, new, fork in
             var keeper = tests.keeper(old)
-            keeper.patience = .zero
-            let tail = await keeper.keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
+            keeper.readTimeout = .zero
+            let tail = await keeper.preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.loss == nil)
-            let copy = try WALFolder(FilePath(try #require(tail.folder)), timelines: tail.timelines)
-            let reading = TailReading(wal: copy, fork: tail.fork, deadline: soon(), time: time)
-            #expect(try reading.rows(from: try #require(tail.begin)).rows.transactions == 1)
+            let copy = try WALDirectory(FilePath(try #require(tail.directory)), timelines: tail.timelines)
+            let reading = DivergedWALScanner(wal: copy, fork: tail.fork, deadline: soon(), time: time)
+            #expect(try reading.countRows(from: try #require(tail.begin)).rows.transactions == 1)
         }
     }
 
@@ -104,7 +104,7 @@ import Testing
             var (largest, commits) = (0, 0)
             while let record = reader.next() {
                 largest = max(largest, record.bytes.count)
-                if record.keepsTransaction(reader.format) { commits += 1 }
+                if record.commitsOrPrepares(reader.format) { commits += 1 }
             }
             #expect(commits == 1)
             #expect((4_000_000..<5_000_000).contains(largest))

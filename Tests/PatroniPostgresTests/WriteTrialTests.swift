@@ -13,36 +13,36 @@ import Testing
     @Test func `a primary that takes writes, and the ways in which it doesn't`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()
-            let inspection = Inspection(server.settings, .heartbeat)
-            let trial = WriteTrial(settings: server.settings)
+            let inspection = ServerInspector(server.settings, .heartbeat)
+            let trial = WriteProbe(settings: server.settings)
             func set(_ parameter: String) async throws {
                 _ = try await inspection.query("ALTER SYSTEM SET \(parameter)", by: soon())
                 _ = try await inspection.query("SELECT pg_reload_conf()", by: soon())
             }
             /// By writing, and by looking only.
             func wait(for outcome: WriteReport.Outcome) async {
-                await reach(outcome, trial, .writing)
-                await reach(outcome, trial, .looking)
+                await reach(outcome, trial, .commit)
+                await reach(outcome, trial, .readOnlyCheck)
             }
             await wait(for: .written)
             // What the server writes by itself may come between.
             var isQuiet = false
             for _ in 0..<20 where !isQuiet {
                 let before = try await inspection.query(Self.position, by: soon())
-                _ = await trial.report(.looking, by: soon(10))
+                _ = await trial.report(.readOnlyCheck, by: soon(10))
                 isQuiet = try await inspection.query(Self.position, by: soon()) == before
             }
             #expect(isQuiet, "a look writes nothing")
             try await set("synchronous_standby_names = 'nowhere'")
             await wait(for: .unconfirmed)
-            #expect(await trial.report(by: soon(10))?.names == "nowhere")
+            #expect(await trial.report(by: soon(10))?.standbyNames == "nowhere")
             try await set("synchronous_standby_names = ''")
             await wait(for: .written)
             try await set("default_transaction_read_only = on")
             await wait(for: .readOnly("default_transaction_read_only"))
             // Sessions that are open go on; a new client waits for ever.
             _ = try postmaster.process.send(SIGSTOP)
-            await wait(for: .silent(""))
+            await wait(for: .timedOut(""))
             _ = try postmaster.process.send(SIGCONT)
             _ = await postmaster.stop(.immediate, by: soon())
         }
@@ -50,7 +50,7 @@ import Testing
 
     private static let position = "SELECT pg_current_wal_insert_lsn()"
 
-    private func reach(_ outcome: WriteReport.Outcome, _ trial: WriteTrial, _ kind: WriteTrialKind) async {
+    private func reach(_ outcome: WriteReport.Outcome, _ trial: WriteProbe, _ kind: WriteProbeKind) async {
         let end = soon(20)
         var report = await trial.report(kind, by: soon(10))
         while report?.outcome != outcome, time.now < end { report = await trial.report(kind, by: soon(10)) }
@@ -62,22 +62,22 @@ import Testing
             _ = try await server.start()
             let standby = try await TestServer(standbyOf: server)
             _ = try await standby.start()
-            let primary = Inspection(server.settings, .heartbeat)
+            let primary = ServerInspector(server.settings, .heartbeat)
             for setting in ["synchronous_standby_names = '*'", "synchronous_commit = remote_apply"] {
                 _ = try await primary.query("ALTER SYSTEM SET \(setting)", by: soon())
             }
             _ = try await primary.query("SELECT pg_reload_conf()", by: soon())
-            let trial = WriteTrial(settings: server.settings)
-            await reach(.written, trial, .writing)
-            let replay = Inspection(standby.settings, .heartbeat)
+            let trial = WriteProbe(settings: server.settings)
+            await reach(.written, trial, .commit)
+            let replay = ServerInspector(standby.settings, .heartbeat)
             _ = try await replay.query("SELECT pg_wal_replay_pause()", by: soon())
             let client = try await SQLConnection.open(
                 server.settings.localConnection(.patroni, statementTimeout: false), by: soon())
             async let commit = client.query("SELECT pg_logical_emit_message(true, '', '')", by: soon(100))
-            await reach(.unconfirmed, trial, .looking)
+            await reach(.unconfirmed, trial, .readOnlyCheck)
             _ = try await replay.query("SELECT pg_wal_replay_resume()", by: soon())
             _ = try await commit
-            await reach(.written, trial, .looking)
+            await reach(.written, trial, .readOnlyCheck)
             await standby.remove()
         }
     }
@@ -87,7 +87,7 @@ import Testing
             _ = try await server.start()
             let standby = try await TestServer(standbyOf: server)
             _ = try await standby.start()
-            #expect(await WriteTrial(settings: standby.settings).report(by: soon(10)) == nil)
+            #expect(await WriteProbe(settings: standby.settings).report(by: soon(10)) == nil)
             await standby.remove()
         }
     }

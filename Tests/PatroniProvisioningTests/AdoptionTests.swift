@@ -14,7 +14,7 @@ import Testing
 
 @Suite("Adoption", .fewAtATime) struct AdoptionTests {
     private let root = "\(FileManager.default.temporaryDirectory.path)/adoption-\(UUID())"
-    private let postgres = geteuid() == 0 ? Tools().running(as: "postgres") : Tools()
+    private let postgres = geteuid() == 0 ? ToolRunner().running(as: "postgres") : ToolRunner()
 
     private func psql(_ script: String) async throws -> String {
         let words = ["-XAtq", "-v", "ON_ERROR_STOP=1", "-h", root, "-U", "postgres"]
@@ -35,7 +35,7 @@ import Testing
         ]
         Adoption(draft: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": parameters ?? [:]]]],
-            "postgresql": ["pg_hba": JSON(words: hba)],
+            "postgresql": ["pg_hba": JSON(strings: hba)],
         ]).apply(to: &tree)
         return tree
     }
@@ -43,7 +43,7 @@ import Testing
     @Test func `every explicit setting is found, whatever the role overrides`() async throws {
         try FileTree.create(FilePath(root))
         defer { try? FileTree.remove(FilePath(root)) }
-        if geteuid() == 0 { try OwnedFile.folder(FilePath(root), of: "postgres", mode: 0o700) }
+        if geteuid() == 0 { try OwnedFile.createDirectory(FilePath(root), of: "postgres", mode: 0o700) }
         try await postgres.run([InstalledServer.folder + "/initdb", "-N", "-U", "postgres", "-D", root + "/data"])
         let file = """
             listen_addresses = ''
@@ -70,7 +70,7 @@ import Testing
                 "work_mem": "9MB", "tcp_keepalives_idle": "77", "app.tenant": "it's", "app.key_file": "",
                 "app.flag": #"a "b""#, "max_connections": "60", "temp_buffers": "9MB",
             ]
-            #expect(found.facts["values"].texts.filter { expected[$0.key] != nil } == expected)
+            #expect(found.facts["values"].stringDictionary.filter { expected[$0.key] != nil } == expected)
             let tree = configuration(found.facts["values"])
             #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?["app.key_file"] == "")
             #expect(try found.verify(against: tree).contains { $0.hasPrefix("raise wal_log_hints") })
@@ -114,7 +114,7 @@ import Testing
         #expect(refusal.contains("relative path") == isRefused)
     }
 
-    @Test(.enabled(if: Machine.findProgram("pg_lsclusters") != nil))
+    @Test(.enabled(if: SystemInfo.findExecutable("pg_lsclusters") != nil))
     func `Debian no longer lists an adopted data directory, and keeps its other clusters`() async throws {
         defer { try? FileTree.remove(FilePath(root)) }
         let (data, version) = (root + "/srv/my data", "\(InstalledServer.version)")
@@ -128,12 +128,12 @@ import Testing
         for directory in [data, data + "2"] { try FileTree.create(FilePath(directory)) }
         #expect(symlink(data, root + "/link") == 0)
         func listed() async throws -> [Substring] {
-            try await Tools().run(["env", "PG_CLUSTER_CONF_ROOT=\(root)/etc/postgresql", "pg_lsclusters", "-h"])
+            try await ToolRunner().run(["env", "PG_CLUSTER_CONF_ROOT=\(root)/etc/postgresql", "pg_lsclusters", "-h"])
                 .split(separator: "\n").map { $0.split(separator: " ")[1] }
         }
         #expect(try await listed() == ["main", "other"])
 
-        let registry = DebianRegistry(host: Host(layout: Layout(root: FilePath(root)), say: { _ in }))
+        let registry = DebianRegistry(host: Host(layout: NodeLayout(root: FilePath(root)), printLine: { _ in }))
         #expect(try await registry.unregister(FilePath(data)).map(\.customParameters) == [["app.tenant"]])
         #expect(try await listed() == ["other"])
         #expect(FileReading.exists(FilePath("\(root)/etc/postgresql/\(version)/main/postgresql.conf.adopted")))

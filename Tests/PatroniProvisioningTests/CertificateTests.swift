@@ -14,7 +14,7 @@ import Testing
     private func isAccepted(_ node: TestMachine) async throws -> Bool {
         let layout = node.layout
         return try await node.host.tools.succeeds([
-            "openssl", "verify", "-CAfile", layout.authority.string, layout.memberIdentity.string,
+            "openssl", "verify", "-CAfile", layout.caCertificate.string, layout.memberIdentity.string,
             layout.etcdIdentity.string,
         ])
     }
@@ -52,8 +52,8 @@ import Testing
             openssl ca -config conf -batch -notext -md sha256 -in request -cert "$2" -keyfile "$3" -startdate 20900101000000Z -enddate 20910101000000Z
             """#
         let future = try await node.host.tools.run([
-            "sh", "-c", script, layout.root.string, layout.etcdIdentity.string, layout.authority.string,
-            layout.authorityKey.string,
+            "sh", "-c", script, layout.root.string, layout.etcdIdentity.string, layout.caCertificate.string,
+            layout.caKey.string,
         ])
         try OwnedFile.write(layout.etcdIdentity, future, for: .owner)
         #expect(try await !isAccepted(node))
@@ -74,12 +74,12 @@ import Testing
 
         for _ in 0..<2 { #expect(try await renewal.advance(keys) == false) }
         #expect(try await signer.signRequests(keys, survey).isEmpty, "the witness is not an etcd member")
-        #expect(FileReading.exists(witness.layout.authorityKey), "no database node has signed yet")
-        survey.members.append(EtcdSurvey.Member(["name": "pg3", "peerURLs": ["https://127.0.0.3:2380"]]))
+        #expect(FileReading.exists(witness.layout.caKey), "no database node has signed yet")
+        survey.members.append(EtcdClusterStatus.Member(["name": "pg3", "peerURLs": ["https://127.0.0.3:2380"]]))
         let request = try #require(try await keys.read(.request)["pg3"])
         #expect(try await signer.signRequests(keys, survey) == ["pg3"])
         #expect(try await renewal.advance(keys) == true)
-        #expect(!FileReading.exists(witness.layout.authorityKey))
+        #expect(!FileReading.exists(witness.layout.caKey))
 
         let late = witness.certificates(clockOffset: 300)
         (renewal, signer) = (WitnessRenewal(late), WitnessSigner(pg1.certificates(clockOffset: 300).host))

@@ -20,7 +20,7 @@ import Testing
         }
         try AtomicFile.write(FilePath(folder + "/token"), "patroni join 10.0.0.1 --token K1\n")
         func isCommand(_ line: String) -> Bool {
-            MachineProgram(line.split(separator: " ").map(String.init), in: FilePath(folder)) != nil
+            NodeCommandLine(line.split(separator: " ").map(String.init), in: FilePath(folder)) != nil
         }
         for line in [
             "init", "join", "init --validate-config -i", "leave --generate-sample-config", "./init", "a.yml", "",
@@ -42,34 +42,34 @@ import Testing
 
     @Test(arguments: ["", "a b", "../a", "-a", "a\nETCD_X=1", "ä", "a,b=c", String(repeating: "a", count: 64)])
     func `a name is a plain word`(_ name: String) async {
-        #expect(await complaint { try MachineRecord.check(name, as: "the name") }.contains("won't do"))
+        #expect(await complaint { try NodeRecord.check(name, as: "the name") }.contains("won't do"))
     }
 
     @Test func `a token's life is a time with a unit`() throws {
-        #expect(try TokenCommand.life("90m") == .seconds(5400))
+        #expect(try TokenCommand.parseLifetime("90m") == .seconds(5400))
         for text in ["", "5", "0s", "-1h", "31d", "9223372036854775807d"] {
-            #expect(throws: (any Error).self) { try TokenCommand.life(text) }
+            #expect(throws: (any Error).self) { try TokenCommand.parseLifetime(text) }
         }
     }
 
     @Test func `a store that is there gets its login from the variables`() throws {
         let command = try InitCommand.parse(["shop", "--etcd", "https://a:2379/, https://b:2379"])
-        let tree = try command.store(variables: ["PATRONI_ETCD3_USERNAME": "u", "PATRONI_NAME": "other"])
+        let tree = try command.externalDCSSettings(variables: ["PATRONI_ETCD3_USERNAME": "u", "PATRONI_NAME": "other"])
         #expect(tree == ["etcd3": ["hosts": ["a:2379", "b:2379"], "protocol": "https", "username": "u"]])
-        #expect(throws: MachineFailure.self) { try InitCommand.parse(["shop", "--etcd", "a:b"]).store(variables: [:]) }
+        #expect(throws: NodeError.self) { try InitCommand.parse(["shop", "--etcd", "a:b"]).externalDCSSettings(variables: [:]) }
     }
 
     @Test(arguments: [("consul", "https://127.0.0.1:8501"), ("zookeeper", "a:2181,b:2181"), ("etcd", "a:2379")])
     func `each option names its store as the agent reads it`(_ store: String, _ servers: String) throws {
-        let tree = try #require(try InitCommand.parse(["shop", "--\(store)", servers]).store(variables: [:]))
-        #expect(try ControlConfiguration(local: tree).store.section.hasPrefix(store))
+        let tree = try #require(try InitCommand.parse(["shop", "--\(store)", servers]).externalDCSSettings(variables: [:]))
+        #expect(try ControlConfiguration(local: tree).dcs.section.hasPrefix(store))
         #expect(IgnoredSettings.inFile(tree, dynamic: [:]).isEmpty)
     }
 
     @Test func `the address is guessed only where it is clear`() async throws {
         let two = [("eth0", "10.0.0.1"), ("eth0", "fd00::1"), ("eth1", "10.1.0.1")]
-        #expect(try OwnAddresses(all: two, outward: "eth1").choose(given: nil) == "10.1.0.1")
-        let addresses = OwnAddresses(all: two, outward: nil)
+        #expect(try LocalAddresses(all: two, defaultInterface: "eth1").choose(given: nil) == "10.1.0.1")
+        let addresses = LocalAddresses(all: two, defaultInterface: nil)
         #expect(try addresses.choose(given: "fd00:0::1") == "fd00::1")
         #expect(try addresses.choose(given: nil, seen: "10.0.0.1") == "10.0.0.1")
         for (given, seen) in [(nil, nil), ("127.0.0.1", nil), ("pg1", nil), (nil, "10.9.9.9")] as [(String?, String?)] {
@@ -78,21 +78,21 @@ import Testing
     }
 
     @Test func `a repeated command goes on with the plan, and another one is refused`() async throws {
-        let layout = Layout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/record-\(UUID())"))
+        let layout = NodeLayout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/record-\(UUID())"))
         defer { try? FileTree.remove(layout.root) }
         var plan = SetupPlan()
         plan.settings = ["postgresql": ["data_dir": "/srv/shop", "connect_address": "10.0.0.1:5432"]]
-        (plan.next, plan.files, plan.resident) = (.database, ["ca.crt": "a\nb"], ResidentServer(dataDirectory: "/a"))
-        let machine = MachineRecord(
+        (plan.nextStep, plan.files, plan.existingServer) = (.database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a"))
+        let machine = NodeRecord(
             scope: "shop", name: "pg1", address: "10.0.0.1", role: .founder, runsEtcd: true, stage: .settingUp(plan))
         try machine.write(layout)
-        #expect(try MachineRecord.read(layout) == machine)
+        #expect(try NodeRecord.read(layout) == machine)
         #expect(try FileOwnership.of(layout.record)?.mode == 0o600)
-        try MachineOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).check(
+        try NodeOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).check(
             against: machine, isSameCommand: true)
         for other in [["--name", "pg2"], ["--port", "5433"], ["--address", "10.0.0.2"], ["--data-dir", "/srv/b"]] {
             let refusal = await complaint {
-                try MachineOptions.parse(other).check(against: machine, isSameCommand: true)
+                try NodeOptions.parse(other).check(against: machine, isSameCommand: true)
             }
             #expect(refusal.contains("Repeat that command as it was"))
         }

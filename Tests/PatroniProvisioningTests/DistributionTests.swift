@@ -26,8 +26,8 @@ import Testing
     }
 
     @Test func `a missing program is reported with its package`() {
-        let failure = #expect(throws: MachineFailure.self) {
-            try Inspection.require(["sh", "/nonexistent/etcd"], from: .etcd)
+        let failure = #expect(throws: NodeError.self) {
+            try SetupPreflight.require(["sh", "/nonexistent/etcd"], from: .etcd)
         }
         #expect(failure?.description.hasPrefix("could not find program \"/nonexistent/etcd\"\nHINT: ") == true)
     }

@@ -7,13 +7,13 @@ import Testing
 
 @Suite("Decisions about etcd") struct EtcdDecisionTests {
     /// A letter for each of pg1, pg2, …: `w` is well, `d` is dead, `c` is cut off, `l` is a learner.
-    private func survey(_ states: String, _ status: JSONObject = [:]) -> EtcdSurvey {
-        EtcdSurvey(
+    private func survey(_ states: String, _ status: JSONObject = [:]) -> EtcdClusterStatus {
+        EtcdClusterStatus(
             members: states.enumerated().map { index, state in
                 var known = status
                 known["version"] = status["version"] ?? "3.4.23"
                 known["leader"] = state == "c" ? "0" : "1"
-                return EtcdSurvey.Member([
+                return EtcdClusterStatus.Member([
                     "ID": .string("\(index + 1)"), "name": .string("pg\(index + 1)"), "isLearner": .bool(state == "l"),
                     "peerURLs": [.string("https://10.0.0.\(index + 1):2380")],
                     "status": state == "d" ? .null : .object(known),
@@ -28,7 +28,7 @@ import Testing
     ])
     func `a member goes only where the rest keeps a majority`(_ states: String, _ index: Int, _ words: String) {
         let survey = survey(states)
-        let obstacle = survey.obstacle(toRemoving: survey.members[index])
+        let obstacle = survey.blocker(toRemoving: survey.members[index])
         #expect(words.isEmpty ? obstacle == nil : obstacle?.contains(words) == true, "\(obstacle ?? "")")
     }
 
@@ -39,16 +39,16 @@ import Testing
     func `a machine comes only with a name and an address of its own`(
         _ states: String, _ name: String, _ number: Int, _ hasData: Bool, _ words: String
     ) {
-        let obstacle = survey(states).obstacle(toAdding: name, at: "10.0.0.\(number)", hasData: hasData)
+        let obstacle = survey(states).blocker(toAdding: name, at: "10.0.0.\(number)", hasData: hasData)
         #expect(words.isEmpty ? obstacle == nil : obstacle?.contains(words) == true, "\(obstacle ?? "")")
     }
 
     @Test func `chores that take a member away wait for a whole cluster`() {
-        func chore(_ states: String, _ status: JSONObject = [:], installed: String? = nil) -> EtcdChore? {
-            EtcdCondition(
-                survey: survey(states, status), address: "10.0.0.1", installed: installed,
+        func chore(_ states: String, _ status: JSONObject = [:], installed: String? = nil) -> EtcdMaintenanceTask? {
+            EtcdHealth(
+                clusterStatus: survey(states, status), address: "10.0.0.1", installedVersion: installed,
                 availableSpace: ["pg1": 1 << 30]
-            ).chore
+            ).pendingTask
         }
         let hollow: JSONObject = ["dbSize": "200000000", "dbSizeInUse": "1000000"]
         #expect(chore("www") == nil)
@@ -61,17 +61,17 @@ import Testing
     }
 
     @Test(arguments: ["3.6.0", "3.3.25"]) func `etcd skips no minor version, and goes back to none`(_ version: String) {
-        let condition = EtcdCondition(survey: survey("www"), address: "10.0.0.1", installed: version)
-        #expect(condition.chore == nil)
-        #expect(condition.troubles.first?.contains("can't follow 3.4.23") == true)
+        let condition = EtcdHealth(clusterStatus: survey("www"), address: "10.0.0.1", installedVersion: version)
+        #expect(condition.pendingTask == nil)
+        #expect(condition.problems.first?.contains("can't follow 3.4.23") == true)
     }
 
     @Test func `the operator is told of each member that is not well`() {
-        func condition(_ states: String) -> EtcdCondition { EtcdCondition(survey: survey(states), address: "10.0.0.1") }
-        #expect(condition("www").troubles.isEmpty)
+        func condition(_ states: String) -> EtcdHealth { EtcdHealth(clusterStatus: survey(states), address: "10.0.0.1") }
+        #expect(condition("www").problems.isEmpty)
         #expect(condition("wwd").summary == "etcd 3.4.23: 2 of 3 voters answer, pg1 leads, 0 B of 2.0 GB.")
-        #expect(condition("wwd").troubles.first?.hasPrefix("etcd on pg3 does not answer") == true)
-        #expect(condition("wl").troubles.first?.hasPrefix("pg2 has not finished joining") == true)
-        #expect(condition("ww").troubles.first?.contains("--witness") == true)
+        #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 does not answer") == true)
+        #expect(condition("wl").problems.first?.hasPrefix("pg2 has not finished joining") == true)
+        #expect(condition("ww").problems.first?.contains("--witness") == true)
     }
 }

@@ -8,12 +8,12 @@ import Testing
 @testable import PatroniProvisioning
 
 @Suite("etcd maintenance") struct EtcdMaintenanceTests {
-    private func member(_ name: String, _ url: String, _ status: JSON = .null) -> EtcdSurvey.Member {
-        EtcdSurvey.Member(["name": .string(name), "peerURLs": [.string(url)], "status": status])
+    private func member(_ name: String, _ url: String, _ status: JSON = .null) -> EtcdClusterStatus.Member {
+        EtcdClusterStatus.Member(["name": .string(name), "peerURLs": [.string(url)], "status": status])
     }
 
-    private func survey(_ versions: [String], size: String = "0") -> EtcdSurvey {
-        EtcdSurvey(
+    private func survey(_ versions: [String], size: String = "0") -> EtcdClusterStatus {
+        EtcdClusterStatus(
             members: versions.enumerated().map { index, version in
                 let status: JSON = [
                     "version": .string(version), "leader": "1", "dbSize": .string(size), "dbSizeInUse": "0",
@@ -34,19 +34,19 @@ import Testing
             #expect(await complaint { try settings.write(for: node.record, joining: [bad]) }.contains("invalid etcd"))
             #expect(try OwnedFile.read(node.layout.etcdSettings) == plain)
             #expect(member("a" + text, "https://10.0.0.2:2380").label == "10.0.0.2")
-            #expect(EtcdSurvey.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
-            var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.1")
+            #expect(EtcdClusterStatus.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
+            var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.1")
             invitation.etcdMembers = [bad]
-            #expect(throws: MachineFailure.self) { try invitation.validate() }
+            #expect(throws: NodeError.self) { try invitation.validate() }
         }
     }
 
     @Test(arguments: ["../patroni.yml", "member.pem", ""]) func `an invitation contains only known files`(
         _ name: String
     ) {
-        var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.1")
+        var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.1")
         invitation.files[name] = ""
-        #expect(throws: MachineFailure.self) { try invitation.validate() }
+        #expect(throws: NodeError.self) { try invitation.validate() }
     }
 
     @Test(arguments: [
@@ -56,14 +56,14 @@ import Testing
         (["3.6.0", "3.5.16"], "3.6.4", true), (["3.6.4"], "3.7.0", true), (["3.5.26"], "unknown", false),
     ])
     func `the upgrade to 3.6 requires 3.5.26 on every member`(_ running: [String], _ new: String, _ isAllowed: Bool) {
-        let condition = EtcdCondition(survey: survey(running), address: "10.0.0.1", installed: new)
-        #expect(condition.chore == (isAllowed ? .restart : nil))
-        #expect((condition.upgradeObstacle == nil) == isAllowed)
+        let condition = EtcdHealth(clusterStatus: survey(running), address: "10.0.0.1", installedVersion: new)
+        #expect(condition.pendingTask == (isAllowed ? .restart : nil))
+        #expect((condition.upgradeBlocker == nil) == isAllowed)
     }
 
     @Test func `a node with etcd 3.6 joins only a cluster that could be upgraded to it`() {
-        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.5.16"])) != nil)
-        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.6.4"])) == nil)
+        #expect(EtcdJoinCheck.versionProblem(installed: "3.6.4", survey(["3.5.26", "3.5.16"])) != nil)
+        #expect(EtcdJoinCheck.versionProblem(installed: "3.6.4", survey(["3.5.26", "3.6.4"])) == nil)
     }
 
     @Test func `a reboot does not perform an upgrade that was refused`() async throws {
@@ -72,10 +72,10 @@ import Testing
             await complaint { try EtcdStartCheckCommand.check(node.layout, installed: version) }
         }
         #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
-        try EtcdUpgradePath(own: "3.5.16", oldest: "3.5.16").record(node.layout, isComplete: true)
+        try EtcdUpgradePath(local: "3.5.16", oldest: "3.5.16").record(node.layout, isComplete: true)
         #expect(await refusal("3.6.4").contains("3.5.26"))
         #expect(await refusal("3.5.26").isEmpty)
-        let upgraded = EtcdUpgradePath(own: "3.5.26", oldest: "3.5.26")
+        let upgraded = EtcdUpgradePath(local: "3.5.26", oldest: "3.5.26")
         try upgraded.record(node.layout, isComplete: false)
         #expect(await refusal("3.6.4").contains("3.5.26"), "the version of an unreachable member is unknown")
         try upgraded.record(node.layout, isComplete: true)
@@ -83,27 +83,27 @@ import Testing
     }
 
     @Test func `defragmentation waits for free disk space`() {
-        var condition = EtcdCondition(survey: survey(["3.4.23"], size: "200000000"), address: "10.0.0.1")
-        #expect(condition.chore == nil)
+        var condition = EtcdHealth(clusterStatus: survey(["3.4.23"], size: "200000000"), address: "10.0.0.1")
+        #expect(condition.pendingTask == nil)
         condition.availableSpace = ["pg1": 100 << 20]
-        #expect(condition.chore == nil)
-        #expect(condition.troubles.contains { $0.contains("of free disk space") })
+        #expect(condition.pendingTask == nil)
+        #expect(condition.problems.contains { $0.contains("of free disk space") })
         condition.availableSpace = ["pg1": 200 << 20]
-        #expect(condition.chore == .defragment && condition.troubles.isEmpty)
+        #expect(condition.pendingTask == .defragment && condition.problems.isEmpty)
     }
 
     @Test func `promtool accepts the metrics, and the alerts on them fire when they should`() async throws {
-        let node = MachineRecord(scope: "shop", name: "pg1", address: "", role: .server, runsEtcd: true, stage: .member)
+        let node = NodeRecord(scope: "shop", name: "pg1", address: "", role: .server, runsEtcd: true, stage: .member)
         let time = WallTime(secondsSince1970: 1_800_000_000)
         let text = MaintenanceMetrics(
             node: node, at: time, certificateExpiry: ["pg1": time, "pg3": time], voters: (4, 2)
         ).text
-        try await Tools().run(["promtool", "check", "metrics"], input: text)
+        try await ToolRunner().run(["promtool", "check", "metrics"], input: text)
         #expect(text.contains("patroni_etcd_has_quorum{scope=\"shop\",name=\"pg1\"} 0\n"))
         #expect(text.contains("_seconds{scope=\"shop\",name=\"pg1\",node=\"pg3\"} 1800000000\n"))
 
         let example = projectRoot + "/examples/prometheus"
-        try await Tools().run(["promtool", "test", "rules", example + "/rules-test.yml"])
+        try await ToolRunner().run(["promtool", "test", "rules", example + "/rules-test.yml"])
         let names = try OwnedFile.read(FilePath(example + "/rules.yml")).matches(
             of: #/patroni_(?:etcd|certificate|maintenance)_\w+/#)
         #expect(!names.isEmpty)

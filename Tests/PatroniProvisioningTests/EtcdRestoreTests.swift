@@ -10,18 +10,18 @@ import Testing
 @testable import PatroniProvisioning
 
 @Suite("Restoring an etcd snapshot", .fewAtATime) struct EtcdRestoreTests {
-    private func put(_ name: String, _ value: String, on node: TestMachine) async throws(MachineFailure) {
+    private func put(_ name: String, _ value: String, on node: TestMachine) async throws(NodeError) {
         let body: JSONObject = [
             "key": .string(Base64.encode("/service/shop/" + name)), "value": .string(Base64.encode(value)),
         ]
-        try await eventually(within: .seconds(60)) { () throws(MachineFailure) in
+        try await retrying(within: .seconds(60)) { () throws(NodeError) in
             _ = try await EtcdAdmin(node.host, seeds: []).call(node.url, "kv/put", body)
         }
     }
 
     /// A linearizable read, which requires quorum.
     private func marker(on node: TestMachine, within limit: Duration = .seconds(60)) async -> String? {
-        try? await eventually(within: limit) { () throws(MachineFailure) in
+        try? await retrying(within: limit) { () throws(NodeError) in
             let body: JSONObject = ["key": .string(Base64.encode("/service/shop/marker"))]
             let response = try await EtcdAdmin(node.host, seeds: []).call(
                 node.url, "kv/range", body, within: .seconds(2))
@@ -33,7 +33,7 @@ import Testing
         let pg1 = try await TestMachine(1)
         let nodes = [pg1, try await TestMachine(2, beside: pg1), try await TestMachine(3, beside: pg1)]
         let members = nodes.map { node in
-            EtcdSurvey.Member([
+            EtcdClusterStatus.Member([
                 "name": .string(node.record.name), "peerURLs": [.string(node.layout.peerURL(node.record.address))],
                 "clientURLs": [.string(node.url)],
             ])
@@ -41,7 +41,7 @@ import Testing
         for node in nodes {
             try node.startEtcd(
                 joining: members.filter { $0.name != node.record.name }, ["ETCD_INITIAL_CLUSTER_STATE": "new"])
-            try StoreFile(layout: node.layout).follow(EtcdSurvey(members: members))
+            try EtcdEndpointsFile(layout: node.layout).update(EtcdClusterStatus(members: members))
         }
         return nodes
     }
@@ -56,7 +56,7 @@ import Testing
         try await put("initialize", "7000000000000000001", on: pg1)
         let admin = try EtcdAdmin(pg1.host, pg1.record)
         _ = await NodeStatus(availableSpace: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
-            .exchange(as: "pg3", among: try await admin.survey(), MaintenanceKeys(admin: admin, url: pg1.url))
+            .exchange(as: "pg3", among: try await admin.clusterStatus(), MaintenanceKeys(admin: admin, url: pg1.url))
         try await put("members/pg1", "{}", on: pg1)
         try await put("marker", "snapshot", on: pg1)
         let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
@@ -95,7 +95,7 @@ import Testing
 
         // An interrupted restore keeps etcd from starting, and is repeated.
         try RestoreJournal(isReplacingData: true).write(pg3.layout)
-        #expect(throws: MachineFailure.self) { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }
+        #expect(throws: NodeError.self) { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }
         #expect(try !plans[2].isComplete())
         try await restore(2)
         #expect(await marker(on: pg3) == "snapshot")
@@ -106,10 +106,10 @@ import Testing
         pg3.stopEtcd()
         try OwnedFile.remove(pg3.layout.etcdData)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
-        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg3.layout, isComplete: true)
+        try EtcdUpgradePath(local: "3.4.23", oldest: "3.4.23").record(pg3.layout, isComplete: true)
         #expect(
             await complaint { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }.contains("has been lost"))
-        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg2.layout, isComplete: true)
+        try EtcdUpgradePath(local: "3.4.23", oldest: "3.4.23").record(pg2.layout, isComplete: true)
         try EtcdStartCheckCommand.check(pg2.layout, installed: nil)
         withExtendedLifetime(nodes) {}
     }
@@ -119,10 +119,10 @@ import Testing
             -> String
         {
             let contents = SnapshotFile.Contents(systemIdentifier: identifier, isUpgradeUnderway: isUpgrading)
-            return check.obstacle(to: contents, scope: "shop", force: force) ?? ""
+            return check.blocker(to: contents, scope: "shop", force: force) ?? ""
         }
         let withWitness = SnapshotFile.Contents(systemIdentifier: "7000000001", witnessAddresses: ["10.0.0.3"])
-        #expect(RestoreCheck(unreachable: ["10.0.0.3"]).obstacle(to: withWitness, scope: "shop", force: false) == nil)
+        #expect(RestoreCheck(unreachable: ["10.0.0.3"]).blocker(to: withWitness, scope: "shop", force: false) == nil)
         let healthy = RestoreCheck(
             systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachable: ["10.0.0.3"])
         #expect(obstacle("7000000001", healthy).isEmpty)

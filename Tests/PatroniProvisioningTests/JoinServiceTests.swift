@@ -16,27 +16,27 @@ import Testing
         let machine: TestMachine
         let token: JoinToken
         let serving: Task<Void, any Error>
-        var place: Endpoint { Endpoint(host: "127.0.0.1", port: machine.layout.ports.door) }
+        var place: Endpoint { Endpoint(host: "127.0.0.1", port: machine.layout.ports.joinService) }
 
         init(time: any TimeSource = SystemTime()) async throws {
             machine = try await TestMachine(1, time: time)
-            token = try await TokenFile(host: machine.host).add(life: .seconds(3600)).token
+            token = try await TokenFile(host: machine.host).add(lifetime: .seconds(3600)).token
             let door = JoinServer(machine.host) { isWitness, client in
-                Invitation(scope: isWitness ? "witnessed" : "shop", seenAddress: client)
+                JoinBundle(scope: isWitness ? "witnessed" : "shop", clientAddress: client)
             }
-            let opened = PendingAnswer<Bool>()
-            serving = Task { try await door.serve(at: "127.0.0.1") { opened.give(true) } }
+            let opened = PendingValue<Bool>()
+            serving = Task { try await door.serve(at: "127.0.0.1") { opened.resolve(true) } }
             try #require(await opened.value(by: SystemTime().now + .seconds(60), time: SystemTime()) == true)
         }
 
         deinit { serving.cancel() }
 
-        func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> Invitation {
-            let client = JoinClient(door: place, token: token, host: Host(), timeout: .zero)
-            return try await client.invitation(asWitness: asWitness)
+        func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> JoinBundle {
+            let client = JoinClient(endpoint: place, token: token, host: Host(), timeout: .zero)
+            return try await client.fetchBundle(asWitness: asWitness)
         }
 
-        func get(_ path: String, _ word: String?) async throws -> HTTPAnswer {
+        func get(_ path: String, _ word: String?) async throws -> HTTPClientResponse {
             var tls = ClientTLSSettings()
             tls.verifiesServer = false
             let headers = word.map { [(name: "Authorization", value: "Bearer \($0)")] } ?? []
@@ -59,12 +59,12 @@ import Testing
 
     @Test func `a token opens it, and one of another cluster's authority is not believed`() async throws {
         let door = try await Open()
-        var expected = Invitation(scope: "shop", seenAddress: "127.0.0.1")
-        expected.files[SetupPlan.authority] = try OwnedFile.read(door.machine.layout.authority)
+        var expected = JoinBundle(scope: "shop", clientAddress: "127.0.0.1")
+        expected.files[SetupPlan.caCertificateName] = try OwnedFile.read(door.machine.layout.caCertificate)
         #expect(try await door.ask(try JoinToken("\(door.token)\n")) == expected)
         #expect(try await door.ask(door.token, asWitness: true).scope == "witnessed")
         var foreign = door.token
-        foreign.authorityHash = String(repeating: "0", count: 64)
+        foreign.caHash = String(repeating: "0", count: 64)
         #expect(await complaint { _ = try await door.ask(foreign) }.contains("was told no secret"))
         var wrong = door.token
         wrong.secret = String(repeating: "0", count: 32)
@@ -73,10 +73,10 @@ import Testing
 
     @Test func `a door that shows the right authority without a certificate from it is not asked`() async throws {
         let (door, other) = (try await Open(), try await TestMachine(1))
-        let shown = try OwnedFile.read(other.layout.authority)
-        try OwnedFile.write(door.machine.layout.authority, shown, for: .all)
+        let shown = try OwnedFile.read(other.layout.caCertificate)
+        try OwnedFile.write(door.machine.layout.caCertificate, shown, for: .all)
         var token = door.token
-        token.authorityHash = try await CertificateAuthority.first(in: shown, Tools()).hash
+        token.caHash = try await CertificateAuthority.firstCertificate(in: shown, ToolRunner()).hash
         #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address"))
     }
 
@@ -87,31 +87,31 @@ import Testing
 
         init(authority: String) { self.authority = authority }
 
-        func answer(_ request: ServerRequest) -> ServerResponse? { nil }
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
 
         func respond(_ request: ServerRequest) async -> ServerResponse {
             if request.path == "/authority" { return .text(200, authority) }
             secrets.withLock { $0.append(request.header("Authorization") ?? "") }
-            return .json(200, Invitation(scope: "shop", seenAddress: request.clientAddress).json)
+            return .json(200, JoinBundle(scope: "shop", clientAddress: request.clientAddress).json)
         }
     }
 
     @Test func `a server with a node's certificate receives only the tokens of earlier versions`() async throws {
         let node = try await TestMachine(1)
-        let recorder = Recorder(authority: try OwnedFile.read(node.layout.authority))
-        let place = Endpoint(host: "127.0.0.1", port: node.layout.ports.door)
+        let recorder = Recorder(authority: try OwnedFile.read(node.layout.caCertificate))
+        let place = Endpoint(host: "127.0.0.1", port: node.layout.ports.joinService)
         let server = HTTPServer(handler: recorder, log: Logger(label: "test"), time: SystemTime())
         let identity = TLSIdentity(certificateFile: node.layout.memberIdentity)
         try await server.apply(ServerOptions(listen: place, tls: ServerTLSSettings(identity: identity)))
-        var token = try await TokenFile(host: node.host).add(life: .seconds(3600)).token
+        var token = try await TokenFile(host: node.host).add(lifetime: .seconds(3600)).token
 
-        let client = JoinClient(door: place, token: try JoinToken("\(token)"), host: node.host)
-        #expect(await complaint { _ = try await client.invitation(asWitness: false) }.contains("secret was not sent"))
+        let client = JoinClient(endpoint: place, token: try JoinToken("\(token)"), host: node.host)
+        #expect(await complaint { _ = try await client.fetchBundle(asWitness: false) }.contains("secret was not sent"))
         #expect(recorder.secrets.withLock { $0 }.isEmpty)
 
         token.name = "0123456789abcdef"
-        let earlier = JoinClient(door: place, token: token, host: node.host)
-        #expect(try await earlier.invitation(asWitness: false).scope == "shop")
+        let earlier = JoinClient(endpoint: place, token: token, host: node.host)
+        #expect(try await earlier.fetchBundle(asWitness: false).scope == "shop")
         await server.stop(by: SystemTime().now + .seconds(5))
     }
 
@@ -120,10 +120,10 @@ import Testing
     {
         let door = try await Open()
         let witness = try await TestMachine(3, beside: door.machine, role: .witness)
-        try OwnedFile.remove(witness.layout.authorityKey, witness.layout.memberIdentity, witness.layout.etcdIdentity)
+        try OwnedFile.remove(witness.layout.caKey, witness.layout.memberIdentity, witness.layout.etcdIdentity)
         var record = witness.record
         record.stage = .settingUp(SetupPlan())
-        let client = JoinClient(door: door.place, token: door.token, host: witness.host)
+        let client = JoinClient(endpoint: door.place, token: door.token, host: witness.host)
         let files = try #require(try await client.addingCertificate(to: record).plan).files
         #expect(Array(files.keys) == ["member.pem"])
         try OwnedFile.write(witness.layout.memberIdentity, try #require(files["member.pem"]), for: .owner)

@@ -12,37 +12,37 @@ import Testing
     private func first(
         data: String = "/srv/shop", scope: String = "shop", address: String = "10.0.0.1", store: JSONObject? = nil
     ) -> JSONObject {
-        MemberSettings(layout: Layout(), name: "pg1", address: address).first(
-            scope: scope, .init(dataDirectory: FilePath(data), programs: "/usr/lib/postgresql/15/bin", port: 5432),
-            .init(superuser: "0123", replication: "1e10", restAPI: "00"), store: store, locale: "C.UTF-8")
+        MemberSettings(layout: NodeLayout(), name: "pg1", address: address).firstMember(
+            scope: scope, .init(dataDirectory: FilePath(data), binDirectory: "/usr/lib/postgresql/15/bin", port: 5432),
+            .init(superuser: "0123", replication: "1e10", restAPI: "00"), dcs: store, locale: "C.UTF-8")
     }
 
     private func joining(_ theirs: JSONObject) -> JSONObject {
-        var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.2")
+        var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
         invitation.settings = theirs
-        return MemberSettings(layout: Layout(), name: "pg2", address: "10.0.0.2")
-            .joining(invitation, .init(dataDirectory: "/srv/two", programs: "/opt/bin", port: 5433))
+        return MemberSettings(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
+            .joiningMember(invitation, .init(dataDirectory: "/srv/two", binDirectory: "/opt/bin", port: 5433))
     }
 
-    private func agent(_ tree: JSONObject) throws -> ConfigurationKeeper {
-        let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": MemberFile.text(tree)])
-        return try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here)
+    private func agent(_ tree: JSONObject) throws -> LayeredConfiguration {
+        let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": LocalConfigurationFile.text(tree)])
+        return try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
     }
 
     @Test(arguments: ["10.0.0.1", "fd00::1"]) func `the agent has nothing against it`(_ address: String) throws {
         let keeper = try agent(first(address: address))
-        #expect(keeper.warnings.isEmpty && keeper.openness == nil, "\(keeper.warnings)")
+        #expect(keeper.warnings.isEmpty && keeper.unprotectedAPIWarning == nil, "\(keeper.warnings)")
         #expect(keeper.local.postgres.connectAddress == Endpoint(host: address, port: 5432))
     }
 
     @Test(arguments: ["/srv/it's: #1", "/srv/\"a\"\\b", "/srv/größe 🐘", "/srv/" + String(repeating: "a b ", count: 80)])
     func `texts stay texts`(_ data: String) throws {
         let tree = first(data: data, scope: "007")
-        #expect(try YAML.parse(MemberFile.text(tree)) == .object(tree))
+        #expect(try YAML.parse(LocalConfigurationFile.text(tree)) == .object(tree))
     }
 
     @Test func `a comment of its own stands above each value`() {
-        let lines = MemberFile.text(first()).split(separator: "\n").map { $0.drop { $0 == " " } }
+        let lines = LocalConfigurationFile.text(first()).split(separator: "\n").map { $0.drop { $0 == " " } }
         for (above, line) in zip(lines, lines.dropFirst()) where line.contains(": ") && line.first?.isLetter == true {
             #expect(above.hasPrefix("# ") && !above.contains("has invited"), "\(line)")
         }
@@ -73,6 +73,6 @@ import Testing
         #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"] == ["work_mem": "9MB", "wal_log_hints": "on"])
         #expect(tree["postgresql"]?["parameters"]?["ssl_cert_file"] == "/etc/ssl/own.pem")
         #expect(tree["postgresql"]?["pg_hba"]?.array?.last == "local all all peer")
-        #expect(joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(Layout().memberIdentity.string))
+        #expect(joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberIdentity.string))
     }
 }

@@ -28,27 +28,27 @@ import Testing
         let admin = try EtcdAdmin(node.host, seeds: [node.url, first.url])
         let added = try await admin.addLearner(node.record.name, at: node.record.address, hasData: false)
         try node.startEtcd(joining: added.voters)
-        try StoreFile(layout: node.layout).follow(try await admin.promote(node.record.address))
+        try EtcdEndpointsFile(layout: node.layout).update(try await admin.promote(node.record.address))
         #expect(try await membership(node).record(admin))
         return node
     }
 
     private func membership(_ node: TestMachine) -> NodeMembership {
-        NodeMembership(host: node.host, machine: node.record)
+        NodeMembership(host: node.host, node: node.record)
     }
 
     private func settings(_ node: TestMachine, etcd: TestMachine) -> JSONObject {
-        var tree = MemberSettings(layout: node.layout, name: node.record.name, address: etcd.record.address).first(
-            scope: "shop", .init(dataDirectory: "/srv/shop", programs: "", port: 5432),
-            .init(superuser: "a", replication: "b", restAPI: "c"), store: nil, locale: "C")
+        var tree = MemberSettings(layout: node.layout, name: node.record.name, address: etcd.record.address).firstMember(
+            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5432),
+            .init(superuser: "a", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         tree["bootstrap"] = .none
         return tree
     }
 
     /// The agent's client on `node`, which connects to the etcd of another node.
     private func agent(on node: TestMachine, etcd: TestMachine) throws -> EtcdGateway {
-        guard case .etcd3(let settings) = try ControlConfiguration(local: settings(node, etcd: etcd)).store else {
-            throw MachineFailure("the DCS is not etcd")
+        guard case .etcd3(let settings) = try ControlConfiguration(local: settings(node, etcd: etcd)).dcs else {
+            throw NodeError("the DCS is not etcd")
         }
         return try EtcdGateway(
             settings: settings, seed: 0, time: SystemTime(), logger: Logger(label: "test"),
@@ -87,8 +87,8 @@ import Testing
         try await MaintenanceKeys(admin: admin, url: pg1.url).put(.status, "pg2", "{}")
         let output = Mutex("")
         var host = pg1.host
-        host.say = { line in output.withLock { $0 += line } }
-        await Removal(host: host, machine: pg1.record, admin: admin, names: [])
+        host.printLine = { line in output.withLock { $0 += line } }
+        await RemoveProcedure(host: host, localNode: pg1.record, admin: admin, names: [])
             .warnOfEarlierReleases(["pg2", "pg3"], etcd: pg1.url)
         #expect(output.withLock { $0.contains("pg3 might run an earlier release") && !$0.contains("pg2") })
         withExtendedLifetime(pg1) {}
@@ -108,7 +108,7 @@ import Testing
     @Test func `a survivor is assessed from its own copy, and is promoted on request`() async throws {
         let (pg1, admin) = try await first()
         let pg2 = try await join(2, to: pg1)
-        try OwnedFile.write(pg2.layout.memberFile, MemberFile.text(settings(pg2, etcd: pg2)), for: .all)
+        try OwnedFile.write(pg2.layout.configurationFile, LocalConfigurationFile.text(settings(pg2, etcd: pg2)), for: .all)
         let own = try EtcdAdmin(pg2.host, pg2.record)
         let keys = [
             "config": #"{"synchronous_mode": true}"#, "leader": "pg1", "failsafe": #"{"pg1": "https://a"}"#,
@@ -120,9 +120,9 @@ import Testing
             ]
             try await own.call(pg2.url, "kv/put", put)
         }
-        let recovery = QuorumRecovery(host: pg2.host, machine: pg2.record, admin: own)
+        let recovery = QuorumRecovery(host: pg2.host, node: pg2.record, admin: own)
         try await recovery.requestPromotion(try await recovery.inspect(voters: 2))
-        _ = try await admin.survey()
+        _ = try await admin.clusterStatus()
 
         pg1.stopEtcd()
         let state = try await recovery.inspect(voters: 2)
@@ -162,35 +162,35 @@ import Testing
         let (pg1, admin) = try await first()
         let pg2 = try await TestMachine(2, beside: pg1)
         let joining = try EtcdAdmin(pg2.host, seeds: [pg2.url, pg1.url])
-        let duplicate = await #expect(throws: MachineFailure.self) {
+        let duplicate = await #expect(throws: NodeError.self) {
             try await joining.addLearner("pg1", at: "127.0.0.2", hasData: false)
         }
         #expect(duplicate?.isFinal == true && duplicate?.description.contains("already used") == true)
 
-        var survey = try await admin.survey()
+        var survey = try await admin.clusterStatus()
         let check = EtcdJoinCheck(host: pg2.host)
         try await check.run(survey, address: "127.0.0.2")
         pg1.stopEtcd()
         let port = pg1.layout.ports.etcdClients
         let blocked = await complaint { try await check.run(survey, address: "127.0.0.2") }
         #expect(blocked.contains("port \(port) on pg1 (127.0.0.1)") && !blocked.contains("this node"))
-        #expect(await complaint { _ = try await joining.survey() }.contains("127.0.0.1:\(port)"))
+        #expect(await complaint { _ = try await joining.clusterStatus() }.contains("127.0.0.1:\(port)"))
 
-        survey.members[0].status = EtcdSurvey.Status(["version": "9.5.16", "leader": "1"])
+        survey.members[0].status = EtcdClusterStatus.Status(["version": "9.5.16", "leader": "1"])
         let mismatch = await complaint { try await check.run(survey, address: "127.0.0.2") }
         #expect(mismatch.contains("a cluster that runs etcd 9.5.16") && !mismatch.contains("port"))
         for (version, isAccepted) in [("9.4.30", false), ("9.5.1", true), ("9.6.0", true), ("9.7.0", false)] {
-            #expect((EtcdJoinCheck.versionObstacle(installed: version, survey) == nil) == isAccepted)
+            #expect((EtcdJoinCheck.versionProblem(installed: version, survey) == nil) == isAccepted)
         }
     }
 
     @Test func `init prints a connection string for the new cluster`() {
-        let layout = Layout()
-        let settings = MemberSettings(layout: layout, name: "pg1", address: "fd00::1").first(
-            scope: "shop", .init(dataDirectory: "/srv/shop", programs: "", port: 5433),
-            .init(superuser: "secret-1", replication: "b", restAPI: "c"), store: nil, locale: "C")
+        let layout = NodeLayout()
+        let settings = MemberSettings(layout: layout, name: "pg1", address: "fd00::1").firstMember(
+            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5433),
+            .init(superuser: "secret-1", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         let text = InitCommand.connectionHelp(settings, layout)
-        #expect(text.contains("host=fd00::1 port=5433 user=postgres") && text.contains(layout.authority.string))
+        #expect(text.contains("host=fd00::1 port=5433 user=postgres") && text.contains(layout.caCertificate.string))
         #expect(!text.contains("secret-1"))
     }
 }

@@ -11,7 +11,7 @@ import Testing
         try OwnedFile.read(FilePath("\(projectRoot)/deploy/systemd/\(unit)")).split(separator: "\n")
     }
 
-    @Test(arguments: [Services.care, Services.door]) func `the root services are sandboxed`(_ unit: String) throws {
+    @Test(arguments: [Services.maintenance, Services.joinService]) func `the root services are sandboxed`(_ unit: String) throws {
         let lines = try lines(unit)
         for setting in ["ProtectSystem=strict", "NoNewPrivileges=yes", "CapabilityBoundingSet=", "SystemCallFilter="] {
             #expect(lines.contains { $0.hasPrefix(setting) }, "\(setting)")
@@ -21,7 +21,7 @@ import Testing
     @Test func `no command receives etcd's environment as root`() throws {
         let commands = try lines(Services.etcd).filter { $0.hasPrefix("Exec") }
         #expect(!commands.isEmpty && commands.allSatisfy { $0.contains("=/") })
-        #expect(try lines(Services.etcd).contains("EnvironmentFile=-\(Layout().etcdOnce)"))
+        #expect(try lines(Services.etcd).contains("EnvironmentFile=-\(NodeLayout().etcdOneTimeSettings)"))
     }
 
     @Test func `a purge lists the remaining secrets and deletes none`() async throws {
@@ -29,24 +29,24 @@ import Testing
         let layout = node.layout
         try node.record.write(layout)
         try OwnedFile.write(
-            layout.memberFile.appendingSuffix(".left"), "postgresql:\n  data_dir: /srv/shop\n", for: .owner)
+            layout.configurationFile.appendingSuffix(".left"), "postgresql:\n  data_dir: /srv/shop\n", for: .owner)
         func run(_ action: String) async throws -> String {
-            try await Tools().run([
+            try await ToolRunner().run([
                 "env", "DPKG_ROOT=\(layout.root)", "sh", projectRoot + "/deploy/debian/postrm", action,
             ])
         }
         #expect(try await run("upgrade").isEmpty)
         let output = try await run("purge")
         for path in [
-            layout.authorityKey, layout.certificates, layout.etcdConfiguration,
-            layout.memberFile.appendingSuffix(".left"),
+            layout.caKey, layout.certificates, layout.etcdConfiguration,
+            layout.configurationFile.appendingSuffix(".left"),
         ] {
             #expect(
                 output.contains("  \(path.string.dropFirst(layout.root.string.count)): ") && FileReading.exists(path),
                 "\(path)")
         }
         #expect(output.contains("/srv/shop") && output.contains("patroni remove"))
-        try FileTree.empty(layout.root)
+        try FileTree.removeContents(layout.root)
         #expect(try await run("purge").isEmpty)
     }
 }

@@ -11,10 +11,10 @@ import Testing
 @testable import PatroniProvisioning
 
 @Suite("TLS in a new cluster", .fewAtATime) struct PostgresTLSTests {
-    private func settings(_ layout: Layout, certificate: String? = nil) -> JSONObject {
-        var tree = MemberSettings(layout: layout, name: "pg1", address: "127.0.0.1").first(
-            scope: "shop", .init(dataDirectory: "/srv/shop", programs: "/opt/bin", port: 5432),
-            .init(superuser: "secret", replication: "secret", restAPI: "secret"), store: nil, locale: "C")
+    private func settings(_ layout: NodeLayout, certificate: String? = nil) -> JSONObject {
+        var tree = MemberSettings(layout: layout, name: "pg1", address: "127.0.0.1").firstMember(
+            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432),
+            .init(superuser: "secret", replication: "secret", restAPI: "secret"), dcs: nil, locale: "C")
         if let certificate { tree.set(.string(certificate), at: ["postgresql", "parameters", "ssl_cert_file"]) }
         PostgresTLSPolicy(layout: layout).apply(to: &tree, isAdopted: certificate != nil)
         return tree
@@ -24,14 +24,14 @@ import Testing
         let (node, stranger) = (try await TestMachine(1), try await TestMachine(1))
         let (root, bin, port) = (node.layout.root, InstalledServer.folder, "\(node.layout.ports.restAPI)")
         let (data, tools) = (root.appending("server/data").string, node.host.tools)
-        let postgres = Machine.isSuperuser ? tools.running(as: "postgres") : tools
+        let postgres = SystemInfo.isSuperuser ? tools.running(as: "postgres") : tools
         let tree = settings(node.layout)
         try FileTree.create(root.appending("server"))
         try AtomicFile.write(
-            root.appending("server/hba"), (tree["postgresql"]?["pg_hba"]).words.joined(separator: "\n"))
+            root.appending("server/hba"), (tree["postgresql"]?["pg_hba"]).stringArray.joined(separator: "\n"))
         try AtomicFile.write(root.appending("server/identity"), try OwnedFile.read(node.layout.memberIdentity))
         chmod(root.string, 0o755)
-        if Machine.isSuperuser { try await tools.run(["chown", "-R", "postgres", root.appending("server").string]) }
+        if SystemInfo.isSuperuser { try await tools.run(["chown", "-R", "postgres", root.appending("server").string]) }
         try await postgres.run([bin + "/initdb", "-N", "-U", "postgres", "-D", data])
         try await postgres.run(
             [bin + "/postgres", "--single", "-D", data, "-c", "password_encryption=scram-sha-256", "postgres"],
@@ -45,7 +45,7 @@ import Testing
         ])
 
         func failure(_ tree: JSONObject, _ user: String, _ extra: String = "") async -> String {
-            let login = (tree["postgresql"]?["authentication"]?[user]).texts
+            let login = (tree["postgresql"]?["authentication"]?[user]).stringDictionary
                 .map { "\($0.key == "username" ? "user" : $0.key)=\($0.value)" }.joined(separator: " ")
             let target =
                 "host=127.0.0.1 port=\(port) dbname=postgres replication=\(user == "replication") \(login) \(extra)"
@@ -62,15 +62,15 @@ import Testing
     }
 
     @Test func `a node that joins copies the policy of its cluster`() throws {
-        var earlier = settings(Layout())
+        var earlier = settings(NodeLayout())
         earlier.apply(patch: [
             "postgresql": ["use_unix_socket": .null, "authentication": ["superuser": ["sslmode": .null]]]
         ])
-        for theirs in [settings(Layout()), earlier] {
-            var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.2")
+        for theirs in [settings(NodeLayout()), earlier] {
+            var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
             invitation.settings = theirs
-            let joined = MemberSettings(layout: Layout(), name: "pg2", address: "10.0.0.2")
-                .joining(invitation, .init(dataDirectory: "/srv/shop", programs: "/opt/bin", port: 5432))
+            let joined = MemberSettings(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
+                .joiningMember(invitation, .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432))
             for key in ["authentication", "pg_hba", "use_unix_socket"] {
                 #expect(joined["postgresql"]?[key] == theirs["postgresql"]?[key])
             }

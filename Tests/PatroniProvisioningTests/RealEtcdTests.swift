@@ -26,7 +26,7 @@ import Testing
         _ = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
         let added = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
         #expect(added.members.map(\.isLearner) == [true, false], "sorted by label, and the learner has no name yet")
-        #expect(added.hasMajority && !added.isWhole)
+        #expect(added.hasQuorum && !added.isFullyHealthy)
         // A voter that has not started would have stopped all writes.
         try await admin.call(pg1.url, "kv/put", ["key": "YQ=="])
         let snapshots = try FileReading.names(in: pg2.layout.snapshots)
@@ -37,27 +37,27 @@ import Testing
         _ = try await joining.promote("127.0.0.2")
         let both = try await joining.promote("127.0.0.2")
         #expect(both.voters.map(\.name) == ["pg1", "pg2"])
-        #expect(try StoreFile(layout: pg1.layout).follow(both))
-        #expect(try !StoreFile(layout: pg1.layout).follow(both))
-        #expect(StoreFile(layout: pg1.layout).urls == [pg1.url, pg2.url])
+        #expect(try EtcdEndpointsFile(layout: pg1.layout).update(both))
+        #expect(try !EtcdEndpointsFile(layout: pg1.layout).update(both))
+        #expect(EtcdEndpointsFile(layout: pg1.layout).urls == [pg1.url, pg2.url])
 
         try await admin.remove("127.0.0.1")
         #expect(try await joining.remove("127.0.0.1").members.map(\.name) == ["pg2"])
-        #expect(try await joining.departed(pg2.url) == ["pg1"])
+        #expect(try await joining.departedNodes(pg2.url) == ["pg1"])
         withExtendedLifetime((pg1, pg2)) {}
     }
 
     @Test func `only the cluster's certificates get in, and a renewed one is shown without a restart`() async throws {
         let (pg1, admin) = try await first()
         var tls = ClientTLSSettings()
-        tls.authorities = pg1.layout.authority
+        tls.caFile = pg1.layout.caCertificate
         let withoutCertificate = try HTTPTransport(tls: tls)
         await #expect(throws: HTTPFailure.self) {
             try await withoutCertificate.send(
                 HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
         }
         try await pg1.certificates(clockOffset: 300).renew()
-        let new = try await CertificateAuthority.first(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
+        let new = try await CertificateAuthority.firstCertificate(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
             .hash
         for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
             #expect(try await pg1.shownCertificate(on: port) == new)
@@ -81,27 +81,27 @@ import Testing
             refusal = await complaint { try await admin.call(pg1.url, "kv/put", put) }
         }
         #expect(refusal.contains("space exceeded"))
-        let full = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            let condition = EtcdCondition(
-                survey: try await admin.survey(), address: "127.0.0.1", quota: quota, availableSpace: ["pg1": 1 << 30])
-            guard condition.chore == .freeSpace else { throw MachineFailure("no alarm is seen") }
+        let full = try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            let condition = EtcdHealth(
+                clusterStatus: try await admin.clusterStatus(), address: "127.0.0.1", quota: quota, availableSpace: ["pg1": 1 << 30])
+            guard condition.pendingTask == .freeSpace else { throw NodeError("no alarm is seen") }
             return condition
         }
-        #expect(full.troubles.contains { $0.hasPrefix("etcd is full") })
-        let upkeep = EtcdUpkeep(admin: admin, host: pg1.host)
+        #expect(full.problems.contains { $0.hasPrefix("etcd is full") })
+        let upkeep = EtcdMaintenance(admin: admin, host: pg1.host)
         var cramped = full
         cramped.availableSpace = ["pg1": 1 << 20]
-        #expect(await complaint { _ = try await upkeep.carryOut(.freeSpace, cramped) }.contains("of free disk space"))
-        #expect(try await admin.survey().hasAlarm("NOSPACE"))
-        #expect(try await upkeep.carryOut(.freeSpace, full) != nil)
+        #expect(await complaint { _ = try await upkeep.perform(.freeSpace, cramped) }.contains("of free disk space"))
+        #expect(try await admin.clusterStatus().hasAlarm("NOSPACE"))
+        #expect(try await upkeep.perform(.freeSpace, full) != nil)
         try await admin.call(pg1.url, "kv/put", put)
 
         var during: String? = "not asked"
-        let isOurs = try await admin.inTurn("pg2", pg1.url) { () throws(MachineFailure) in
-            during = try await upkeep.carryOut(.defragment, full)
+        let isOurs = try await admin.withLock("pg2", pg1.url) { () throws(NodeError) in
+            during = try await upkeep.perform(.defragment, full)
         }
         #expect(isOurs && during == nil)
-        #expect(try await upkeep.carryOut(.defragment, full) == "defragmented etcd")
+        #expect(try await upkeep.perform(.defragment, full) == "defragmented etcd")
         withExtendedLifetime(pg1) {}
     }
 }

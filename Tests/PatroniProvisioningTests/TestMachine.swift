@@ -12,44 +12,44 @@ import Testing
 
 final class TestMachine: Sendable {
     let host: Host
-    let record: MachineRecord
+    let record: NodeRecord
     private let etcd = Mutex<ProcessHandle?>(nil)
 
-    var layout: Layout { host.layout }
+    var layout: NodeLayout { host.layout }
     var url: String { layout.clientURL(record.address) }
 
     /// With the authority and the ports of `cluster`, or with new ones.
     init(
-        _ number: Int, beside cluster: TestMachine? = nil, role: MachineRecord.Role = .server,
+        _ number: Int, beside cluster: TestMachine? = nil, role: NodeRecord.Role = .server,
         time: any TimeSource = SystemTime()
     ) async throws {
         let user = try #require(SystemUser.current).name
-        var layout = Layout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())"))
-        (layout.postgres, layout.etcd) = (user, user)
+        var layout = NodeLayout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())"))
+        (layout.postgresUser, layout.etcdUser) = (user, user)
         var free: Set<Int> = []
         while free.count < 4 {
             // All nodes of a cluster use the same ports, and other tests also listen on these addresses.
-            let port = try #require(Machine.freePort())
-            if (2...4).allSatisfy({ Machine.isPortFree(port, at: "127.0.0.\($0)") }) { free.insert(Int(port)) }
+            let port = try #require(SystemInfo.freePort())
+            if (2...4).allSatisfy({ SystemInfo.isPortFree(port, at: "127.0.0.\($0)") }) { free.insert(Int(port)) }
         }
         let ports = Array(free)
         layout.ports =
             cluster?.layout.ports
-            ?? .init(restAPI: ports[3], door: ports[0], etcdClients: ports[1], etcdPeers: ports[2])
-        host = Host(layout: layout, time: time, say: { _ in })
-        record = MachineRecord(
+            ?? .init(restAPI: ports[3], joinService: ports[0], etcdClients: ports[1], etcdPeers: ports[2])
+        host = Host(layout: layout, time: time, printLine: { _ in })
+        record = NodeRecord(
             scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: role, runsEtcd: true,
             stage: .member)
         for folder in [layout.certificates, layout.etcdConfiguration, layout.state] { try FileTree.create(folder) }
         let authority: (certificate: String, key: String)
         if let theirs = cluster?.layout {
-            authority = (try OwnedFile.read(theirs.authority), try OwnedFile.read(theirs.authorityKey))
+            authority = (try OwnedFile.read(theirs.caCertificate), try OwnedFile.read(theirs.caKey))
         } else {
             authority = try await CertificateAuthority(host: host).create(for: "shop")
         }
-        try OwnedFile.write(layout.authority, authority.certificate, for: .all)
-        try OwnedFile.write(layout.etcdAuthority, authority.certificate, for: .all)
-        try OwnedFile.write(layout.authorityKey, authority.key, for: .owner)
+        try OwnedFile.write(layout.caCertificate, authority.certificate, for: .all)
+        try OwnedFile.write(layout.etcdCACertificate, authority.certificate, for: .all)
+        try OwnedFile.write(layout.caKey, authority.key, for: .owner)
         try await CertificateAuthority(host: host).issue(for: record)
     }
 
@@ -72,7 +72,7 @@ final class TestMachine: Sendable {
     }
 
     /// With the variables of its file, as the unit starts it.
-    func startEtcd(joining others: [EtcdSurvey.Member] = [], _ changes: [String: String] = [:]) throws {
+    func startEtcd(joining others: [EtcdClusterStatus.Member] = [], _ changes: [String: String] = [:]) throws {
         try EtcdSettings(layout: layout).write(for: record, joining: others)
         var variables = changes
         for line in try OwnedFile.read(layout.etcdSettings).split(separator: "\n") where !line.hasPrefix("#") {
@@ -81,7 +81,7 @@ final class TestMachine: Sendable {
         }
         let log = open(layout.root.appending("etcd.log").string, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         defer { close(log) }
-        let program = try #require(Machine.findProgram("etcd"), "make install-dependencies")
+        let program = try #require(SystemInfo.findExecutable("etcd"), "make install-dependencies")
         let process = try DetachedProcess.start(program, [], environment: variables, output: log, errorOutput: log)
         etcd.withLock { $0 = process }
     }
@@ -90,7 +90,7 @@ final class TestMachine: Sendable {
     func shownCertificate(on port: Int) async throws -> String {
         let script = #"openssl s_client -connect "$0" </dev/null 2>/dev/null; true"#
         let shown = try await host.tools.run(["sh", "-c", script, "\(record.address):\(port)"])
-        return try await CertificateAuthority.first(in: shown, host.tools).hash
+        return try await CertificateAuthority.firstCertificate(in: shown, host.tools).hash
     }
 }
 

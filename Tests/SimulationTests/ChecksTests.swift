@@ -13,7 +13,7 @@ import Testing
         plan.members = [HistoryPlan.MemberPlan(), HistoryPlan.MemberPlan()]
         plan.hasFencer = false
         change(&plan)
-        return World(plan, blueprints: Blueprints())
+        return World(plan, configurations: SimulatedConfigurationCache())
     }
 
     private let alpha = ServerID(0)
@@ -40,14 +40,14 @@ import Testing
         for index in 0...1 {
             let life = Incarnation(number: index, member: index)
             life.lease = .held(until: world.members[index].clock.local(world.now) + .seconds(10))
-            world.lives.append(life)
-            world.members[index].life = life
+            world.incarnations.append(life)
+            world.members[index].incarnation = life
         }
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation == nil)
         try world.fleet.promote(beta, takes: .zero, at: world.now + .seconds(3))
         world.fleet.advance(to: world.now + .seconds(4))
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation?.invariant == .oneWriter)
     }
 
@@ -57,7 +57,7 @@ import Testing
         let now = try replicate(world)
         try world.fleet.promote(beta, takes: .zero, at: now)
         world.fleet.advance(to: now + .seconds(1))
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation?.invariant == .oneWriter)
     }
 
@@ -65,7 +65,7 @@ import Testing
     func lostCommit() throws {
         let world = world()
         let now = try replicate(world)
-        world.fleet.isPromising = true
+        world.fleet.guaranteesCommits = true
         for index in world.members.indices { world.fleet.markSynchronous(ServerID(index)) }
         world.fleet.setLink(from: alpha, to: beta, isOpen: false, latency: .zero, at: now)
         world.fleet.setLink(from: beta, to: alpha, isOpen: false, latency: .zero, at: now)
@@ -73,7 +73,7 @@ import Testing
         world.fleet.kill(alpha, at: now + .seconds(2))
         try world.fleet.promote(beta, takes: .zero, at: now + .seconds(3))
         world.fleet.advance(to: now + .seconds(4))
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation?.invariant == .noLostCommits)
     }
 
@@ -81,27 +81,27 @@ import Testing
     func fork() throws {
         let world = world()
         let now = try replicate(world)
-        let session = world.store.grant(.seconds(30), at: now)
+        let session = world.dcs.grant(.seconds(30), at: now)
         world.fleet.kill(alpha, at: now)
         try world.fleet.promote(beta, takes: .zero, at: now)
         world.fleet.advance(to: now + .seconds(1))
-        world.change { $0.put(ClusterKey.leader, "beta", session: session) }
+        world.mutateDCS { $0.put(ClusterKey.leader, "beta", session: session) }
         let history = TimelineHistory(rows: [.init(timeline: Timeline(1), switchpoint: LSN(1), reason: "")])
-        world.change { $0.put(ClusterKey.history, history.json.text()) }
-        world.checks.afterEvery(world)
+        world.mutateDCS { $0.put(ClusterKey.history, history.json.text()) }
+        world.checks.checkAfterStep(world)
         #expect(world.violation == nil)
         world.fleet.kill(beta, at: now + .seconds(2))
         try world.fleet.start(alpha, as: .standby(of: nil), takes: .zero, at: now + .seconds(3))
         try world.fleet.promote(alpha, takes: .zero, at: now + .seconds(4))
         world.fleet.advance(to: now + .seconds(5))
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation?.invariant == .noForks)
     }
 
     @Test("4: a cluster that nobody leads after all faults have ended")
     func healing() {
         let world = world()
-        world.checks.atTheEnd(world)
+        world.checks.checkFinalState(world)
         #expect(world.violation?.invariant == .healing)
     }
 
@@ -112,24 +112,24 @@ import Testing
         settings.isPaused = true
         let now = Observation(
             now: world.now, wallTime: WallTime(secondsSince1970: 0), me: "alpha", settings: settings,
-            store: .cluster(Cluster()), directory: .empty, server: .stopped)
+            dcs: .cluster(Cluster()), directory: .empty, server: .stopped)
         let verdict = Verdict(decision: .act(.begin(.promote), because: .promotedByHolding), rule: "a/b")
-        world.checks.decided(world, Incarnation(number: 0, member: 0), verdict, Turn(now, Memory()))
+        world.checks.checkDecision(world, Incarnation(number: 0, member: 0), verdict, Cycle(now, RuleMemory()))
         #expect(world.violation?.invariant == .pause)
     }
 
     @Test("6: a sync key that contradicts itself, a history out of order, another identity")
     func keys() throws {
         let first = world()
-        first.change { $0.put(ClusterKey.sync, SyncState(leader: "alpha", standbys: ["alpha"]).json.text()) }
+        first.mutateDCS { $0.put(ClusterKey.sync, SyncState(leader: "alpha", standbys: ["alpha"]).json.text()) }
         #expect(first.violation?.invariant == .keys)
         let second = world()
         let row = TimelineHistory.Row(timeline: Timeline(1), switchpoint: LSN(1), reason: "")
-        second.change { $0.put(ClusterKey.history, TimelineHistory(rows: [row, row]).json.text()) }
+        second.mutateDCS { $0.put(ClusterKey.history, TimelineHistory(rows: [row, row]).json.text()) }
         #expect(second.violation?.invariant == .keys)
         let third = world()
         for text in ["7000000000000000001", "7000000000000000002"] {
-            third.change { $0.put(ClusterKey.initialize, text) }
+            third.mutateDCS { $0.put(ClusterKey.initialize, text) }
         }
         #expect(third.violation?.invariant == .keys)
     }
@@ -140,17 +140,17 @@ import Testing
         _ = try replicate(world)
         let life = Incarnation(number: 0, member: 1)
         if hasLease { life.lease = .held(until: world.members[1].clock.local(world.now) + .seconds(300)) }
-        world.members[1].life = life
+        world.members[1].incarnation = life
         let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.section)]
-        world.change { $0.put(ClusterKey.configuration, configuration.text()) }
-        let session = world.store.grant(.seconds(300), at: world.now)
-        world.change { $0.put(ClusterKey.leader, "beta", session: session) }
-        world.pass(.seconds(30))
+        world.mutateDCS { $0.put(ClusterKey.configuration, configuration.text()) }
+        let session = world.dcs.grant(.seconds(300), at: world.now)
+        world.mutateDCS { $0.put(ClusterKey.leader, "beta", session: session) }
+        world.advanceTime(.seconds(30))
         world.promoteCluster()
-        world.checks.afterEvery(world)
+        world.checks.checkAfterStep(world)
         #expect(world.violation == nil)
-        world.change { $0.freeLeaderKey(of: "beta") }
-        world.checks.afterEvery(world)
+        world.mutateDCS { $0.freeLeaderKey(of: "beta") }
+        world.checks.checkAfterStep(world)
         #expect(world.violation?.invariant == (hasLease ? .standbyLeader : nil))
     }
 }

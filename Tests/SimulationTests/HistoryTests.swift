@@ -9,8 +9,8 @@ import Testing
 /// Runs on a thread of its own: a history takes the thread's executor away.
 func simulate(_ plan: HistoryPlan) async -> HistoryResult {
     await withCheckedContinuation { continuation in
-        let code = OwnThread.start(name: "history", stackBytes: 16 << 20) {
-            continuation.resume(returning: History.run(plan, blueprints: Blueprints()))
+        let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) {
+            continuation.resume(returning: History.run(plan, configurations: SimulatedConfigurationCache()))
         }
         precondition(code == 0, "no thread for a history")
     }
@@ -23,7 +23,7 @@ func simulate(_ plan: HistoryPlan) async -> HistoryResult {
         let second = await simulate(HistoryPlan(seed: seed))
         #expect(first.statistics.hash == second.statistics.hash)
         #expect(first.statistics.events == second.statistics.events)
-        #expect(first.statistics.turns > 100)
+        #expect(first.statistics.cycles > 100)
     }
 
     @Test("Different seeds tell different stories")
@@ -51,9 +51,9 @@ func simulate(_ plan: HistoryPlan) async -> HistoryResult {
         }
     }
 
-    @Test("What once broke a promise does not any more", arguments: OnceFailed.histories)
-    func mended(name: HistoryName) async {
+    @Test("What once broke a promise does not any more", arguments: RegressionSeeds.histories)
+    func mended(name: HistoryID) async {
         let violation = await simulate(HistoryPlan(seed: name.seed, mode: name.mode)).violation
-        #expect(violation == nil, "\(violation?.explanation ?? ""): \(name.replay)")
+        #expect(violation == nil, "\(violation?.explanation ?? ""): \(name.replayCommand)")
     }
 }

@@ -12,11 +12,11 @@ import Testing
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3) + [HistoryPlan.MemberPlan(isSpare: true)]
         plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
-        (plan.hasFencer, plan.isSteady, plan.startsTogether) = (true, true, false)
-        (plan.isIdle, plan.keepsClone, plan.enough) = (true, true, .seconds(10))
+        (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
+        (plan.isIdle, plan.keepsClone, plan.earlyExitAfter) = (true, true, .seconds(10))
         plan.faults = [
-            PlannedFault(fault: .clone(0, offline: .seconds(60)), start: .seconds(60), lasts: .seconds(170)),
-            PlannedFault(fault: .storeCut(0), start: .seconds(61), lasts: .seconds(120)),
+            PlannedFault(fault: .clone(0, offline: .seconds(60)), start: .seconds(60), duration: .seconds(170)),
+            PlannedFault(fault: .dcsPartition(0), start: .seconds(61), duration: .seconds(120)),
         ]
         return plan
     }

@@ -22,8 +22,8 @@ import Testing
         let text = try FileReading.text(FilePath(path))
         let scenario = try Scenario(text)
         let told = await withCheckedContinuation { continuation in
-            let code = OwnThread.start(name: "scenario", stackBytes: 16 << 20) {
-                continuation.resume(returning: scenario.told())
+            let code = DedicatedThread.start(name: "scenario", stackBytes: 16 << 20) {
+                continuation.resume(returning: scenario.render())
             }
             precondition(code == 0, "no thread for a scenario")
         }

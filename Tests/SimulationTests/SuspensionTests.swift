@@ -16,18 +16,18 @@ import Testing
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: members)
         plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
         plan.dynamic.apply(patch: settings)
-        (plan.hasFencer, plan.isSteady, plan.startsTogether) = (true, true, false)
-        (plan.length, plan.healed, plan.judged) = (.seconds(300), .seconds(800), .seconds(801))
-        plan.faults = faults.map { PlannedFault(fault: $0.0, start: .seconds($0.at), lasts: .seconds($0.lasts)) }
+        (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
+        (plan.length, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))
+        plan.faults = faults.map { PlannedFault(fault: $0.0, start: .seconds($0.at), duration: .seconds($0.lasts)) }
         return plan
     }
 
     /// The events of one member from the first fault on.
     private func events(of member: Int, in plan: HistoryPlan) async -> [String] {
         await withCheckedContinuation { continuation in
-            let code = OwnThread.start(name: "history", stackBytes: 16 << 20) {
+            let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) {
                 var (lines, hasBegun) = ([String](), false)
-                let result = History.run(plan, blueprints: Blueprints()) { _, actor, text in
+                let result = History.run(plan, configurations: SimulatedConfigurationCache()) { _, actor, text in
                     if case .fault = actor { hasBegun = true }
                     if hasBegun, case .member(member) = actor { lines.append(text) }
                 }
@@ -53,7 +53,7 @@ import Testing
     @Test(arguments: [62, 64, 65, 68])
     func `the agent does not mistake its own suspension for a hang`(start: Int) async {
         let faults: [(Fault, at: Int, lasts: Int)] = [
-            (.storeOutage(isForgiving: false), start, 14), (.agentFreeze(1), start, 40),
+            (.dcsOutage(isForgiving: false), start, 14), (.agentFreeze(1), start, 40),
         ]
         expect(
             await events(of: 0, in: plan(["sealed_failover": "always"], faults)), has: Self.resumed, lacks: Self.ended)
@@ -63,7 +63,7 @@ import Testing
     func `in failsafe mode the primary resumes after a standby's agent has restarted`(mode: JSONObject) async {
         var settings: JSONObject = ["failsafe_mode": true, "ttl": 20, "loop_wait": 3, "retry_timeout": 4]
         settings.apply(patch: mode)
-        let plan = plan(settings, members: 2, [(.storeOutage(isForgiving: true), 60, 150), (.agentCrash(1), 80, 1)])
+        let plan = plan(settings, members: 2, [(.dcsOutage(isForgiving: true), 60, 150), (.agentCrash(1), 80, 1)])
         expect(await events(of: 0, in: plan), has: Self.resumed, lacks: Self.ended)
     }
 
@@ -84,7 +84,7 @@ import Testing
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.
     private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> HistoryPlan {
         var plan = plan(
-            [:], [(.longReplay(1, .seconds(60)), 50, 18), (.agentCrash(1), 70, delay), (.storeCut(1), 70, 80)])
+            [:], [(.longReplay(1, .seconds(60)), 50, 18), (.agentCrash(1), 70, delay), (.dcsPartition(1), 70, 80)])
         plan.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(60))]
         plan.hasFencer = hasFencer
         return plan

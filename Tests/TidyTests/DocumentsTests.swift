@@ -54,16 +54,16 @@ import Testing
 
     static var rules: String {
         Rules.tables.map { table in
-            "## \(table.name)\n\n\(table.sentence)\n\n"
-                + table.rules.map { "- **\($0.name)**: \($0.sentence)\n" }.joined()
+            "## \(table.name)\n\n\(table.explanation)\n\n"
+                + table.rules.map { "- **\($0.name)**: \($0.explanation)\n" }.joined()
         }.joined(separator: "\n")
     }
 
     static var settings: String {
         var sections: [(name: String, settings: [Setting])] = []
         // What may stand in both is told once, with the file's settings.
-        for setting in Schema.local + Schema.dynamic.filter({ $0.place == .dynamic }) {
-            let name = setting.place == .dynamic ? "Shared by the cluster" : section(of: setting)
+        for setting in Schema.local + Schema.dynamic.filter({ $0.location == .dynamic }) {
+            let name = setting.location == .dynamic ? "Shared by the cluster" : section(of: setting)
             if let index = sections.firstIndex(where: { $0.name == name }) {
                 sections[index].settings.append(setting)
             } else {
@@ -81,7 +81,7 @@ import Testing
     }
 
     private static func row(_ setting: Setting) -> String {
-        let fallback = setting.isRequired ? "required" : setting.fallback.map { "`\($0.text())`" } ?? ""
+        let fallback = setting.isRequired ? "required" : setting.defaultValue.map { "`\($0.text())`" } ?? ""
         let variable = setting.environment.first.map { "`PATRONI_\($0)`" } ?? ""
         let cells = [
             "`\(setting.path)`", words(for: setting.kind), fallback, words(for: setting.effect), variable, setting.help,
@@ -93,7 +93,7 @@ import Testing
         switch kind {
         case .text: "text"
         case .flag: "on or off"
-        case .whole(let range, let unit):
+        case .integer(let range, let unit):
             "number" + (range.lowerBound == .min ? "" : " from \(range.lowerBound)")
                 + (range.upperBound >= Int64(Int32.max) ? "" : " to \(range.upperBound)")
                 + (unit.map { ", \($0)" } ?? "")
@@ -115,7 +115,7 @@ import Testing
         case .reload: "reload"
         case .restart: "restart"
         case .bootstrap: "bootstrap"
-        case .nextTurn: "next turn"
+        case .nextCycle: "next turn"
         case .pendingRestart: "pending restart"
         }
     }

@@ -90,7 +90,7 @@ import Testing
                 let tree = try loader.load().values
                 let complaints = IgnoredSettings.inFile(tree, dynamic: [:])
                 // Some are about what the cluster shares.
-                if !complaints.isEmpty, !IgnoredSettings.shared(tree).isEmpty {
+                if !complaints.isEmpty, !IgnoredSettings.inDynamicConfiguration(tree).isEmpty {
                     Issue.record("\(path): \(complaints.joined(separator: "; "))")
                 }
             }

@@ -13,26 +13,26 @@ struct AccessControl: Sendable {
     private let networks: [IPNetwork]
     private let hostNames: [String]
     private let includesMembers: Bool
-    private let wantsCertificate: Bool
+    private let requiresCertificate: Bool
     /// The expected value of the `Authorization` header after `Basic `.
-    private let expected: String?
+    private let expectedAuthorization: String?
     private let time: any TimeSource
 
     init(_ settings: RestAPISettings, time: any TimeSource) {
         networks = settings.allowlist.compactMap(IPNetwork.init)
         hostNames = settings.allowlist.filter { IPNetwork($0) == nil && !$0.contains("/") }
         includesMembers = settings.allowlistIncludesMembers
-        wantsCertificate = settings.tls.map { $0.verifyClient != .none } ?? false
-        expected = settings.credentials.map { Base64.encode("\($0.username):\($0.password)") }
+        requiresCertificate = settings.tls.map { $0.verifyClient != .none } ?? false
+        expectedAuthorization = settings.credentials.map { Base64.encode("\($0.username):\($0.password)") }
         self.time = time
         hasAllowlist = !settings.allowlist.isEmpty
     }
 
     /// Whether a password or a certificate is required. An address alone does not identify a client.
-    var knowsClients: Bool { wantsCertificate || expected != nil }
+    var authenticatesClients: Bool { requiresCertificate || expectedAuthorization != nil }
 
     /// Returns an error for each invalid allowlist entry. Such entries match no client.
-    static func complaints(_ allowlist: [String]) -> [String] {
+    static func allowlistErrors(_ allowlist: [String]) -> [String] {
         allowlist.filter { IPNetwork($0) == nil && $0.contains("/") }.map { entry in
             "restapi.allowlist: '\(entry)' is not allowed, expected an address, a network such as 10.0.0.0/8, or a host name"
         }
@@ -49,10 +49,10 @@ struct AccessControl: Sendable {
                 return .text(403, "Access is denied")
             }
         }
-        if wantsCertificate, !request.hasClientCertificate { return .text(403, "client certificate required") }
-        guard let expected else { return nil }
+        if requiresCertificate, !request.hasClientCertificate { return .text(403, "client certificate required") }
+        guard let expectedAuthorization else { return nil }
         guard let header = request.header("authorization") else { return unauthorized("no auth header received") }
-        guard header.hasPrefix("Basic "), header.dropFirst(6).equalsInConstantTime(expected) else {
+        guard header.hasPrefix("Basic "), header.dropFirst(6).equalsInConstantTime(expectedAuthorization) else {
             return unauthorized("not authenticated")
         }
         return nil

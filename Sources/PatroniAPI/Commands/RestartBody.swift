@@ -36,7 +36,7 @@ struct RestartBody: Sendable, Hashable {
 
     private static func seconds(_ value: JSON) -> Int64? {
         // Cap the value at one year, so that later arithmetic cannot overflow.
-        SettingNumber.whole(value, unit: "s").map { min($0, 31_536_000) }
+        SettingNumber.integer(value, unit: "s").map { min($0, 31_536_000) }
     }
 
     /// Converts a version to its numeric form: `15.4` to 150004, and `9.6.3` to 90603.
@@ -90,10 +90,10 @@ enum Schedule {
     }
 
     /// A trailing time zone abbreviation is ambiguous, so it is treated as no time zone.
-    private static func read(_ text: String) -> TimeText? {
-        if let found = TimeText(text) { return found }
+    private static func read(_ text: String) -> ParsedDateTime? {
+        if let found = ParsedDateTime(text) { return found }
         let words = text.split(separator: " ")
         guard let last = words.last, last.allSatisfy(\.isLetter) else { return nil }
-        return TimeText(words.dropLast().joined(separator: " "))
+        return ParsedDateTime(words.dropLast().joined(separator: " "))
     }
 }

@@ -17,7 +17,7 @@ struct SwitchoverRequest: Sendable, Hashable {
 
         var title: String { self == .switchover ? "Switchover" : "Failover" }
         /// The verb for the result message: "switched" or "failed".
-        var done: String { self == .switchover ? "switched" : "failed" }
+        var pastTense: String { self == .switchover ? "switched" : "failed" }
     }
 
     var action: Action
@@ -67,9 +67,9 @@ struct SwitchoverCommand: Sendable {
     func run(_ action: SwitchoverRequest.Action, body: JSONObject) async -> ServerResponse {
         log.info(
             """
-            received \(action.rawValue) request with leader=\(Self.shown(body["leader"])) \
-            candidate=\(Self.shown(body["candidate"] ?? body["member"])) \
-            scheduled_at=\(Self.shown(body["scheduled_at"]))
+            received \(action.rawValue) request with leader=\(Self.logText(body["leader"])) \
+            candidate=\(Self.logText(body["candidate"] ?? body["member"])) \
+            scheduled_at=\(Self.logText(body["scheduled_at"]))
             """)
         do throws(Rejection) {
             let request = try SwitchoverRequest(
@@ -78,7 +78,7 @@ struct SwitchoverCommand: Sendable {
                 log.warning("received failover request with leader specified - performing switchover instead")
             }
             if request.scheduledAt == nil { try await check(request) }
-            return await carryOut(request)
+            return await submit(request)
         } catch {
             return error.response
         }
@@ -113,22 +113,22 @@ struct SwitchoverCommand: Sendable {
     private func check(_ request: SwitchoverRequest) async throws(Rejection) {
         let members = try candidates(for: request).filter { member in
             guard Candidacy(cluster, settings).isOutsideFailsafe(member.name) else { return true }
-            log.warning("\(member.name) \(Obstacle.notInFailsafeMap)")
+            log.warning("\(member.name) \(PromotionObstacle.notInFailsafeMap)")
             return false
         }
         let peers = await backend.peerStatus(of: members)
         // Evaluate the candidates by their own reported status (API-153).
         let candidacy = Candidacy(nil, settings)
-        if !peers.contains(where: { candidacy.lastingObstacle(for: $0) == nil }) {
+        if !peers.contains(where: { candidacy.permanentObstacle(for: $0) == nil }) {
             throw Rejection(
                 412, "\(request.action.rawValue) is not possible: no good candidates have been found")
         }
     }
 
-    private func carryOut(_ request: SwitchoverRequest) async -> ServerResponse {
-        let wish = FailoverRequest(
+    private func submit(_ request: SwitchoverRequest) async -> ServerResponse {
+        let failover = FailoverRequest(
             leader: request.leader, candidate: request.candidate, scheduledAt: request.scheduledAt)
-        guard await backend.writeFailover(wish, ifVersion: nil).isWritten else {
+        guard await backend.writeFailover(failover, ifVersion: nil).isWritten else {
             return .text(503, "failed to write failover key into DCS")
         }
         backend.wakeLoop()
@@ -139,8 +139,8 @@ struct SwitchoverCommand: Sendable {
     /// Waits until another member is the leader, the failover key is removed, or the timeout expires (API-155 to
     /// API-159).
     private func waitForResult(_ request: SwitchoverRequest) async -> ServerResponse {
-        let patience = max(.seconds(10), settings.loopWait)
-        let deadline = time.now + patience + patience
+        let timeout = max(.seconds(10), settings.loopWait)
+        let deadline = time.now + timeout + timeout
         while time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(250)))
             guard let cluster = try? await backend.readCluster() else { continue }
@@ -157,11 +157,11 @@ struct SwitchoverCommand: Sendable {
             let word = request.action == .switchover ? "Switched" : "Failed"
             return "\(word) over to \"\(winner)\" instead of \"\(candidate)\""
         }
-        return "Successfully \(request.action.done) over to \"\(winner)\""
+        return "Successfully \(request.action.pastTense) over to \"\(winner)\""
     }
 
     /// Formats the value as it appears in Patroni's log.
-    private static func shown(_ value: JSON?) -> String {
+    private static func logText(_ value: JSON?) -> String {
         switch value {
         case nil, .null?: "None"
         case .string(let text)?: text

@@ -10,38 +10,38 @@ import PatroniSupport
 /// Produces the events once for all viewers, and only while there are viewers. dashboard.html documents the fields.
 actor Dashboard {
     private let status: StatusHolder
-    private let fresh: FreshStatus
-    private let writes: WriteReports
+    private let liveStatus: LiveStatusCache
+    private let writes: WriteProbeCache
     private let backend: any APIBackend
     private let time: any TimeSource
 
     private var viewers: [Int: AsyncStream<[UInt8]>.Continuation] = [:]
-    private var lastViewer = 0
+    private var lastViewerID = 0
     /// The state that was last sent to all viewers.
-    private var told = JSONObject()
-    private var toldAt = Moment(nanoseconds: 0)
+    private var sentState = JSONObject()
+    private var lastSentAt = Moment(nanoseconds: 0)
     private var samples = SampleRing()
-    private var peers = PeerNews()
-    private var missed = MissedMembers()
+    private var peers = PeerStatusCache()
+    private var missed = AbsentMemberTracker()
     /// The last cluster state read from the DCS, which might currently be unreachable.
     private var lastCluster: Cluster?
     /// The result of the write probe on this member, if it is the leader.
     private var ownWrites: WriteReport?
-    private var isAsking = false
-    private var sampling: Task<Void, Never>?
-    private var watching: Task<Void, Never>?
+    private var isPollingPeers = false
+    private var samplingTask: Task<Void, Never>?
+    private var updateTask: Task<Void, Never>?
 
     init(
-        _ status: StatusHolder, _ fresh: FreshStatus, _ writes: WriteReports, _ backend: any APIBackend,
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writes: WriteProbeCache, _ backend: any APIBackend,
         time: any TimeSource
     ) {
-        (self.status, self.fresh, self.writes, self.backend, self.time) = (status, fresh, writes, backend, time)
+        (self.status, self.liveStatus, self.writes, self.backend, self.time) = (status, liveStatus, writes, backend, time)
         Task { [weak self] in await self?.beginSampling() }
     }
 
     deinit {
-        sampling?.cancel()
-        watching?.cancel()
+        samplingTask?.cancel()
+        updateTask?.cancel()
     }
 
     // MARK: Page
@@ -57,52 +57,52 @@ actor Dashboard {
     /// Returns a stream with the complete state followed by its changes.
     func events() async -> AsyncStream<[UInt8]> {
         if viewers.isEmpty {
-            await catchUp()
-            told = await look()
+            await refreshForFirstViewer()
+            sentState = await collectState()
         }
         // A viewer that falls behind would permanently miss a change, so its connection is closed and the page
         // reconnects.
         let (stream, viewer) = AsyncStream.makeStream(of: [UInt8].self, bufferingPolicy: .bufferingOldest(8))
-        lastViewer += 1
-        let number = lastViewer
+        lastViewerID += 1
+        let number = lastViewerID
         viewers[number] = viewer
-        viewer.onTermination = { _ in Task { [weak self] in await self?.leave(number) } }
-        var everything = told
+        viewer.onTermination = { _ in Task { [weak self] in await self?.removeViewer(number) } }
+        var everything = sentState
         everything["at"] = .string(time.wallTime.iso8601())
         everything["samples"] = .array(samples.all)
         viewer.yield(Self.event(everything))
-        if watching == nil { watching = Task { [weak self] in await self?.watch() } }
+        if updateTask == nil { updateTask = Task { [weak self] in await self?.sendUpdates() } }
         return stream
     }
 
     /// Discards the peer data from earlier viewers, which might be stale, and polls again. The wait is limited so that
     /// a hanging member does not delay the page for long. A blocked write is detected after four seconds.
-    private func catchUp() async {
-        (peers, ownWrites, lastCluster) = (PeerNews(), nil, nil)
-        _ = await look()
+    private func refreshForFirstViewer() async {
+        (peers, ownWrites, lastCluster) = (PeerStatusCache(), nil, nil)
+        _ = await collectState()
         let end = time.now + .seconds(5)
-        while isAsking, time.now < end { await time.sleep(until: time.now + .milliseconds(20)) }
+        while isPollingPeers, time.now < end { await time.sleep(until: time.now + .milliseconds(20)) }
     }
 
-    private func leave(_ number: Int) { viewers[number] = nil }
+    private func removeViewer(_ number: Int) { viewers[number] = nil }
 
-    private func watch() async {
+    private func sendUpdates() async {
         while !viewers.isEmpty, !Task.isCancelled {
             await time.sleep(until: time.now + .seconds(1))
-            let now = await look()
-            var news = JSONObject(now.pairs.filter { told[$0.key] != $0.value }.map { ($0.key, $0.value) })
-            told = now
+            let current = await collectState()
+            var changes = JSONObject(current.pairs.filter { sentState[$0.key] != $0.value }.map { ($0.key, $0.value) })
+            sentState = current
             // Send an event even if nothing changed, because the page treats a lack of events as a dead agent.
-            if news.isEmpty, time.now - toldAt < .milliseconds(1800) { continue }
-            news["at"] = .string(time.wallTime.iso8601())
-            tell(news)
+            if changes.isEmpty, time.now - lastSentAt < .milliseconds(1800) { continue }
+            changes["at"] = .string(time.wallTime.iso8601())
+            broadcast(changes)
         }
-        watching = nil
+        updateTask = nil
     }
 
-    private func tell(_ news: JSONObject) {
-        toldAt = time.now
-        let event = Self.event(news)
+    private func broadcast(_ changes: JSONObject) {
+        lastSentAt = time.now
+        let event = Self.event(changes)
         for viewer in viewers.values {
             if case .dropped = viewer.yield(event) { viewer.finish() }
         }
@@ -114,43 +114,43 @@ actor Dashboard {
 
     // MARK: State
 
-    private func look() async -> JSONObject {
-        let picture = await fresh.picture(since: time.now - .seconds(1), patience: .milliseconds(500)).snapshot
+    private func collectState() async -> JSONObject {
+        let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .milliseconds(500)).snapshot
         let log = await backend.flightLog()
-        let etcd = await EtcdReport.read(scope: picture.scope, by: picture.name, time: time)
+        let etcd = await EtcdReport.read(scope: snapshot.scope, by: snapshot.name, time: time)
         // If the DCS is unreachable, the first viewer starts from the last cluster state that the HA loop read.
-        if let cluster = picture.cluster ?? (lastCluster == nil ? picture.lastCluster : nil) {
+        if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastCluster : nil) {
             lastCluster = cluster
-            missed.look(at: cluster, time.wallTime)
+            missed.update(with: cluster, at: time.wallTime)
         }
-        askOthers(picture)
+        pollPeers(snapshot)
         return DashboardView(
-            snapshot: picture, cluster: lastCluster, log: log, peers: peers, writes: ownWrites, gone: missed.gone,
+            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: ownWrites, missingSince: missed.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
     }
 
     /// Polls the other members in the background, so that an unresponsive member does not delay the events.
-    private func askOthers(_ picture: StatusSnapshot) {
-        guard !isAsking, let cluster = lastCluster, peers.areOld(at: time.now) else { return }
-        isAsking = true
-        let withStories = peers.needsStories(on: cluster.history?.rows.last?.timeline, at: time.now)
+    private func pollPeers(_ snapshot: StatusSnapshot) {
+        guard !isPollingPeers, let cluster = lastCluster, peers.isStale(at: time.now) else { return }
+        isPollingPeers = true
+        let withStories = peers.beginHistoryPollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
         let (asking, known) = (DashboardPeers(backend: backend, time: time), peers.answers)
-        let others = missed.everybody.filter { $0.name != picture.name }
+        let others = missed.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
-            if leader == picture.name { ownWrites = await writes.newest() } else { ownWrites = nil }
-            peers.learn(
-                await asking.ask(others, leader: leader, known: known, withStories: withStories), at: time.now,
+            if leader == snapshot.name { ownWrites = await writes.newest() } else { ownWrites = nil }
+            peers.update(
+                await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)
-            isAsking = false
+            isPollingPeers = false
         }
     }
 
     // MARK: History of the last hour
 
     private func beginSampling() {
-        sampling = Task { [weak self, time] in
+        samplingTask = Task { [weak self, time] in
             while !Task.isCancelled {
                 await self?.takeSample()
                 await time.sleep(until: time.now + SampleRing.interval)
@@ -160,7 +160,7 @@ actor Dashboard {
 
     private func takeSample() {
         let sample = samples.add(status.current, at: time.wallTime)
-        if !viewers.isEmpty { tell(["at": .string(time.wallTime.iso8601()), "samples": .array([sample])]) }
+        if !viewers.isEmpty { broadcast(["at": .string(time.wallTime.iso8601()), "samples": .array([sample])]) }
     }
 }
 

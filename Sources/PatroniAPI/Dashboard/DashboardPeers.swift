@@ -12,22 +12,22 @@ struct DashboardPeers {
 
     /// Queries all members concurrently. Only the leader and members that accept writes are queried for a write probe.
     /// Data that is not requested again keeps its previous value.
-    func ask(
-        _ members: [Member], leader: MemberName?, known: [MemberName: MemberAnswer], withStories: Bool
-    ) async -> [MemberName: MemberAnswer] {
-        await members.askAll { member in
-            let old = known[member.name]
+    func poll(
+        _ members: [Member], leader: MemberName?, previous: [MemberName: MemberResponse], includesHistory: Bool
+    ) async -> [MemberName: MemberResponse] {
+        await members.queryAll { member in
+            let old = previous[member.name]
             async let page = backend.page("patroni", of: member)
-            async let why = withStories ? backend.page("why", of: member) : nil
-            var answer = MemberAnswer(status: .silent("does not answer"))
+            async let why = includesHistory ? backend.page("why", of: member) : nil
+            var answer = MemberResponse(status: .unreachable("does not answer"))
             if let page = await page, page.object != nil { answer.status = .page(page) }
-            if member.name == leader || answer.takesWrites {
+            if member.name == leader || answer.acceptsWrites {
                 answer.writes = WriteReport(json: await backend.page("writes", of: member))
             }
             let story = await why
             answer.why = story?["recent"] == nil ? old?.why : story
             answer.clockAhead =
-                story.flatMap { MemberAnswer.clockAhead(in: $0, of: time.wallTime) } ?? old?.clockAhead ?? .zero
+                story.flatMap { MemberResponse.clockAhead(in: $0, of: time.wallTime) } ?? old?.clockAhead ?? .zero
             return answer
         }
     }

@@ -11,9 +11,9 @@ struct DashboardView {
     /// The last cluster state read from the DCS.
     let cluster: Cluster?
     let log: FlightLog
-    let peers: PeerNews
+    let peers: PeerStatusCache
     let writes: WriteReport?
-    let gone: [MemberName: WallTime]
+    let missingSince: [MemberName: WallTime]
     let now: Moment
     let wallTime: WallTime
     var etcd: EtcdReport?
@@ -22,8 +22,8 @@ struct DashboardView {
         var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
         var answers = peers.answers
-        answers[snapshot.name] = MemberAnswer(status: .page(status), why: .object(why), writes: writes)
-        let cluster = snapshot.cluster == nil ? cluster?.asTold(by: answers) : cluster
+        answers[snapshot.name] = MemberResponse(status: .page(status), why: .object(why), writes: writes)
+        let cluster = snapshot.cluster == nil ? cluster?.updated(with: answers) : cluster
         let assessment = assessment(cluster, answers)
         // Omit the response time, which would make every event differ.
         why["at"] = nil
@@ -37,7 +37,7 @@ struct DashboardView {
             "history": cluster?.history?.json ?? [],
         ]
         if let cluster {
-            let page = ClusterPage(cluster: cluster, settings: snapshot.settings)
+            let page = ClusterOverview(cluster: cluster, settings: snapshot.settings)
             out["cluster"] = .object(page.json(scope: snapshot.scope, withGuards: true))
         } else {
             out["cluster"] = ["members": [], "scope": .string(snapshot.scope)]
@@ -46,17 +46,17 @@ struct DashboardView {
     }
 
     /// Assesses the cluster. All times are measured on this member's clock.
-    private func assessment(_ cluster: Cluster?, _ answers: [MemberName: MemberAnswer]) -> Assessment {
+    private func assessment(_ cluster: Cluster?, _ answers: [MemberName: MemberResponse]) -> Assessment {
         Assessment(
             ClusterFacts(
                 scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, at: wallTime,
-                storeTrouble: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
-                answers: answers, gone: gone))
+                dcsError: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
+                responses: answers, absentSince: missingSince))
     }
 
     /// The leader changes from this member's flight record and from those of the other members.
     private var changes: [JSON] {
-        let stories = log.stories.filter(\.isLeaderChange).map(\.json) + peers.leaderChanges
+        let stories = log.transitions.filter(\.isLeaderChange).map(\.json) + peers.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
@@ -68,7 +68,7 @@ struct DashboardView {
         let end: WallTime? =
             leader.name == snapshot.name
             ? snapshot.leaderUntil.map { wallTime + ($0 - now) }
-            : peers.storeSeen[leader.name].map { $0 + ttl }
+            : peers.dcsSeen[leader.name].map { $0 + ttl }
         guard let end else { return .null }
         // Round to whole seconds, because otherwise every event would differ.
         let until = WallTime(secondsSince1970: end.secondsSince1970)
@@ -95,9 +95,9 @@ struct DashboardView {
 extension Assessment.Member {
     /// The fields that the dashboard adds to the member's row of `GET /cluster`.
     fileprivate var json: JSONObject {
-        var out: JSONObject = ["leads": .bool(leads), "silent": .bool(isSilent), "candidate": .bool(isCandidate)]
+        var out: JSONObject = ["leads": .bool(isLeader), "silent": .bool(isUnreachable), "candidate": .bool(isCandidate)]
         if level != .good { out["level"] = level == .bad ? "bad" : "warn" }
-        out["trouble"] = trouble.map { .string($0.brief) }
+        out["trouble"] = problem.map { .string($0.brief) }
         out["lag"] = lag.map { .int($0.bytes) }
         return out
     }

@@ -16,7 +16,7 @@ struct SampleRing {
         if let cluster = snapshot.cluster {
             sample["leader"] = JSON(cluster.leaderName?.text)
             sample["wal"] = cluster.status.position.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
-            let lags = ClusterPage(cluster: cluster, settings: snapshot.settings).rows.compactMap { row in
+            let lags = ClusterOverview(cluster: cluster, settings: snapshot.settings).rows.compactMap { row in
                 if case .known(_, let lag)? = row.progress?.current {
                     (row.name.text, JSON.int(lag.bytes))
                 } else {

@@ -23,17 +23,17 @@ struct HealthCheck: Sendable {
     }
 
     /// Returns whether the check depends on the lease rather than on the state of PostgreSQL.
-    static func asksWhoLeads(_ path: String) -> Bool {
-        path == "/" || path.has("leader") || path.has("master") || path.has("primary") || path.has("read-write")
+    static func isLeaderCheck(_ path: String) -> Bool {
+        path == "/" || path.containsBytes("leader") || path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write")
     }
 
     /// Returns true for 200 and false for 503. Paths match by substring, in this order (API-035 to API-046, API-192).
     func passes(_ path: String, _ query: Query = []) -> Bool {
         let path = path == "/" ? "/primary" : path
         let leader = leaderChecks
-        if path.has("standby_leader") || path.has("standby-leader") { return leader.isStandbyLeader }
-        if path.has("leader") { return leader.isLeader }
-        if path.has("master") || path.has("primary") || path.has("read-write") {
+        if path.containsBytes("standby_leader") || path.containsBytes("standby-leader") { return leader.isStandbyLeader }
+        if path.containsBytes("leader") { return leader.isLeader }
+        if path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write") {
             return leader.isPrimary
         }
         return passesOther(path, query, leader) && hasTags(query)
@@ -42,9 +42,9 @@ struct HealthCheck: Sendable {
     private func passesOther(_ path: String, _ query: Query, _ leader: LeaderChecks) -> Bool {
         let replica = { isReplica(query, leader) }
         let leads = leader.isPrimary || leader.isStandbyLeader
-        if path.has("replica") { return replica() }
-        if path.has("read-only"), !path.has("sync"), !path.has("quorum") { return leads || replica() }
-        if path.has("health") { return server.isRunning }
+        if path.containsBytes("replica") { return replica() }
+        if path.containsBytes("read-only"), !path.containsBytes("sync"), !path.containsBytes("quorum") { return leads || replica() }
+        if path.containsBytes("health") { return server.isRunning }
         // Only the DCS records which standbys are synchronous (API-046, API-199).
         guard snapshot.cluster != nil else { return false }
         switch path {
@@ -95,7 +95,7 @@ struct HealthCheck: Sendable {
         if let wanted = Self.value("replication_state", query), wanted != server.standby?.replicationState {
             return false
         }
-        guard let limit = Self.value("lag", query).flatMap({ SettingNumber.whole($0, unit: "B") }) else { return true }
+        guard let limit = Self.value("lag", query).flatMap({ SettingNumber.integer($0, unit: "B") }) else { return true }
         return !isLagging(from: server.replayed, limit: limit)
     }
 
@@ -130,14 +130,14 @@ struct HealthCheck: Sendable {
     var isAlive: Bool {
         if snapshot.settings.isPaused { return true }
         let isPrimary = snapshot.role == .primary && snapshot.server.hasPostmaster
-        let patience = isPrimary ? snapshot.settings.ttl : snapshot.settings.ttl + snapshot.settings.ttl
-        return now < snapshot.nextTurn + patience
+        let timeout = isPrimary ? snapshot.settings.ttl : snapshot.settings.ttl + snapshot.settings.ttl
+        return now < snapshot.nextCycle + timeout
     }
 
     /// Evaluates `/readiness`. Returns the reason to log, or nil if the member is ready (API-057 to API-059). A leader
     /// whose PostgreSQL is down or unresponsive keeps its label until its lease expires, but failing this probe removes
     /// it from Services immediately.
-    func whyNotReady(_ query: Query = []) -> String? {
+    func notReadyReason(_ query: Query = []) -> String? {
         if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }
         guard server.standby?.isStreaming == true else {
@@ -149,7 +149,7 @@ struct HealthCheck: Sendable {
         let mode = Self.value("mode", query) == "write" ? "write" : "apply"
         let position = mode == "write" ? server.received ?? .zero : server.replayed
         let limit =
-            Self.value("lag", query).flatMap { SettingNumber.whole($0, unit: "B") }
+            Self.value("lag", query).flatMap { SettingNumber.integer($0, unit: "B") }
             ?? snapshot.settings.maximumLagOnFailover.bytes
         let lag = snapshot.leaderPosition(server).number - position.number
         return lag > limit ? "Replication \(mode) lag \(lag) exceeds maximum allowable \(limit)" : nil
@@ -160,5 +160,5 @@ struct HealthCheck: Sendable {
 
 extension String {
     /// Searches by bytes. `contains` compares characters, which takes longer than the rest of a health check.
-    fileprivate func has(_ word: String) -> Bool { withCString { strstr($0, word) != nil } }
+    fileprivate func containsBytes(_ word: String) -> Bool { withCString { strstr($0, word) != nil } }
 }

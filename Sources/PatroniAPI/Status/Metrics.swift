@@ -53,10 +53,10 @@ enum Metrics {
         page.gauge("patroni_postgres_running", "Value is 1 if Postgres is running, 0 otherwise.", server.isRunning)
         page.add(
             "patroni_postmaster_start_time", "gauge", "Epoch seconds since Postgres started.",
-            epoch(server.answer?.postmasterStart))
+            epoch(server.queryResult?.postmasterStart))
         page.gauge("patroni_primary", "Value is 1 if this node is the leader, 0 otherwise.", server.role == .primary)
         var written = LSN.zero
-        if case .primary(let position)? = server.answer?.recovery { written = position }
+        if case .primary(let position)? = server.queryResult?.recovery { written = position }
         page.add(
             "patroni_xlog_location", "counter",
             "Current location of the Postgres transaction log, 0 if this node is not the leader.",
@@ -88,7 +88,7 @@ enum Metrics {
         page.gauge(
             "patroni_xlog_paused", "Value is 1 if the Postgres xlog is paused, 0 otherwise.",
             server.standby?.isReplayPaused ?? false)
-        if server.answer != nil {
+        if server.queryResult != nil {
             page.gauge(
                 "patroni_postgres_streaming", "Value is 1 if Postgres is streaming, 0 otherwise.",
                 server.standby?.isStreaming == true)
@@ -99,7 +99,7 @@ enum Metrics {
         }
         page.gauge(
             "patroni_postgres_server_version", "Version of Postgres (if running), 0 otherwise.",
-            Int64(server.answer?.version ?? 0))
+            Int64(server.queryResult?.version ?? 0))
     }
 
     private static func addCluster(
@@ -113,7 +113,7 @@ enum Metrics {
             snapshot.isFailsafeActive(at: now))
         page.gauge(
             "patroni_postgres_timeline", "Postgres timeline of this node (if running), 0 otherwise.",
-            Int64(server.answer?.timeline?.rawValue ?? 0))
+            Int64(server.queryResult?.timeline?.rawValue ?? 0))
         page.gauge(
             "patroni_dcs_last_seen", "Epoch timestamp when DCS was last contacted successfully by Patroni.",
             snapshot.dcsLastSeen)
@@ -127,7 +127,7 @@ enum Metrics {
     /// Adds the sealed failover metrics only if that feature can apply, so that the page otherwise matches Patroni's.
     /// Alerts identify synchronous clusters by their gauge, so asynchronous clusters use a different one.
     private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
-        guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways else { return }
+        guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover else { return }
         let isPossible = snapshot.cluster.map { $0.reportedSealingObstacle(snapshot.settings) == nil } ?? false
         if snapshot.settings.isSynchronous {
             page.gauge(
@@ -147,7 +147,7 @@ enum Metrics {
         page.add(
             "patroni_writes_held_total", "counter",
             "How often Postgres stood still because neither enough standbys nor the DCS answered.",
-            String(snapshot.sealing.holds))
+            String(snapshot.sealing.suspensions))
     }
 
     /// A state's number is its position in `MemberState` (API-126).

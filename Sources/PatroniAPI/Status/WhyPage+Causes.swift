@@ -8,24 +8,24 @@ import PatroniSupport
 
 extension WhyPage {
     /// The agent's memory at the start of the last recorded cycle.
-    private var memory: Memory? { log.entries.last { $0.turn != nil }?.turn?.memory }
+    private var memory: RuleMemory? { log.entries.last { $0.cycle != nil }?.cycle?.memory }
 
     func addCauses(to page: inout JSONObject) {
         page["full_volume"] = snapshot.conditions.fullVolume.map(JSON.string)
         page["apply_delay"] = snapshot.conditions.applyDelay.map(JSON.string)
         // A reinitialization that was refused has left the data in place.
         if snapshot.state == .creatingReplica || snapshot.role == .uninitialized {
-            page["clone_failure"] = memory?.cloneFailure.map { .string($0.why) }
+            page["clone_failure"] = memory?.cloneFailure.map { .string($0.reason) }
         }
     }
 
     /// Why this member cannot rejoin the cluster. Takes precedence over the failed starts that follow from it.
-    var rewindTrouble: ReportedTrouble? {
+    var rewindProblem: ReportedTrouble? {
         guard snapshot.state != .creatingReplica,
             snapshot.server.running.map({ $0.isStreaming || $0.isPrimary }) != true
         else { return nil }
         switch memory?.divergence {
-        case .rewindFailed(let why)?: return ReportedTrouble(.needsCopy(why), of: snapshot.name)
+        case .rewindFailed(let why)?: return ReportedTrouble(.needsReinit(why), of: snapshot.name)
         case .diverged?:
             return snapshot.conditions.rewindObstacle.map { ReportedTrouble("could not run pg_rewind: \($0)") }
         default: return nil

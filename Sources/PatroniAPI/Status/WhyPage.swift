@@ -14,17 +14,17 @@ struct WhyPage: Sendable {
     var etcd: EtcdReport?
 
     /// The number of individual changes that are listed in addition to the summaries.
-    static let recent = 20
+    static let recentLimit = 20
 
     var json: JSONObject {
-        let stories = log.stories
+        let stories = log.transitions
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "scope": .string(snapshot.scope), "at": .string(now.iso8601()),
             "role": .string(snapshot.role.rawValue), "state": .string(snapshot.state.rawValue),
         ]
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
-        trouble?.add(to: &out)
+        currentProblem?.add(to: &out)
         addCauses(to: &out)
         if let sealing { out["sealed_failover"] = .object(sealing) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
@@ -36,17 +36,17 @@ struct WhyPage: Sendable {
                 "at": .string(lost.at.iso8601()), "timeline": .int(Int64(lost.timeline.rawValue)),
                 "fork": .string("\(lost.fork)"),
                 "transactions": lost.loss.map { .int(Int64($0.transactions)) } ?? .null,
-                "rows": lost.loss.map { .int(Int64($0.rows)) } ?? .null, "text": .string(lost.sentence),
+                "rows": lost.loss.map { .int(Int64($0.rows)) } ?? .null, "text": .string(lost.summary),
             ]
         }
         out["recent"] = .array(recentLines.map { .object($0.json) })
         if let etcd { out["etcd"] = etcd.json }
-        if let remembered { out["remembered"] = .object(remembered) }
+        if let lastKnownCluster { out["remembered"] = .object(lastKnownCluster) }
         return out
     }
 
     /// The members and settings as last read. `patronictl` uses them to find the members while the DCS is unreachable.
-    private var remembered: JSONObject? {
+    private var lastKnownCluster: JSONObject? {
         guard let cluster = snapshot.cluster ?? snapshot.lastCluster else { return nil }
         var settings = cluster.configuration?.values ?? JSONObject()
         // Keep only the settings that are needed to assess the cluster.
@@ -58,7 +58,7 @@ struct WhyPage: Sendable {
     /// Whether sealed failover is possible, or why a failover has to wait for the lease. It is reported in synchronous
     /// mode and with `sealed_failover: always`.
     private var sealing: JSONObject? {
-        guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways, let cluster = snapshot.cluster else {
+        guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover, let cluster = snapshot.cluster else {
             return nil
         }
         let obstacle = cluster.reportedSealingObstacle(snapshot.settings)
@@ -77,15 +77,15 @@ struct WhyPage: Sendable {
         return nil
     }
 
-    private var trouble: ReportedTrouble? {
-        rewindTrouble ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
+    private var currentProblem: ReportedTrouble? {
+        rewindProblem ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
     }
 
     /// The reason of the last HA cycle, if it is a warning. A timeline comparison or another attempt to start
     /// PostgreSQL does not clear the warning that led to it.
     private var lastCycleTrouble: ReportedTrouble? {
-        for case let turn? in log.entries.reversed().map(\.turn) {
-            guard let reason = turn.steps.last?.verdict.decision.reason else { return nil }
+        for case let cycle? in log.entries.reversed().map(\.cycle) {
+            guard let reason = cycle.steps.last?.verdict.decision.reason else { return nil }
             switch reason {
             case .jobInProgress(.checkDivergence), .jobInProgress(.start): continue
             default: return reason.isWarning ? ReportedTrouble(reason, of: snapshot.name) : nil
@@ -95,15 +95,15 @@ struct WhyPage: Sendable {
     }
 
     /// One line with the outcome of each recent change.
-    private var recentLines: [Story.Line] {
-        log.entries.suffix(Self.recent).compactMap { $0.lines(after: $0.turn).last }
+    private var recentLines: [TransitionReport.Line] {
+        log.entries.suffix(Self.recentLimit).compactMap { $0.lines(after: $0.cycle).last }
     }
 
     func text(zone: (WallTime) -> Int) -> String {
-        let stories = log.stories
+        let stories = log.transitions
         var out = ""
         if let report = log.currentElection { out += report.text + "\n\n" }
-        if let trouble { out += "\(snapshot.name) says: \(trouble.text)\n\n" }
+        if let currentProblem { out += "\(snapshot.name) says: \(currentProblem.text)\n\n" }
         guard let last = stories.last else {
             return out + "Nothing has changed at \(snapshot.name) since its agent started.\n"
         }

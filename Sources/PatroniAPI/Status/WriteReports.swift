@@ -8,15 +8,15 @@ import PatroniSupport
 
 /// A probe costs a connection, and a write also costs a few bytes of WAL that an idle cluster would otherwise not
 /// archive. Each kind of probe is therefore cached separately, and the read-only kind never triggers a write.
-actor WriteReports {
+actor WriteProbeCache {
     /// How long a report is cached. It is short, because an administrator who has just fixed a problem checks again
     /// immediately.
     private static let lifetime: Duration = .seconds(2)
 
     private let backend: any APIBackend
     private let time: any TimeSource
-    private var last: [WriteTrialKind: (at: Moment, report: WriteReport?)] = [:]
-    private var questions: [WriteTrialKind: Task<WriteReport?, Never>] = [:]
+    private var last: [WriteProbeKind: (at: Moment, report: WriteReport?)] = [:]
+    private var runningProbes: [WriteProbeKind: Task<WriteReport?, Never>] = [:]
 
     init(_ backend: any APIBackend, time: any TimeSource) {
         self.backend = backend
@@ -24,14 +24,14 @@ actor WriteReports {
     }
 
     /// Returns a recent report, or nil if this member is not a primary.
-    func newest(_ kind: WriteTrialKind = .writing) async -> WriteReport? {
+    func newest(_ kind: WriteProbeKind = .commit) async -> WriteReport? {
         if let last = last[kind], time.now - last.at < Self.lifetime { return last.report }
-        if let question = questions[kind] { return await question.value }
-        let task = Task { [backend] in await backend.tryWriting(kind) }
-        questions[kind] = task
+        if let probe = runningProbes[kind] { return await probe.value }
+        let task = Task { [backend] in await backend.probeWrite(kind) }
+        runningProbes[kind] = task
         let report = await task.value
         last[kind] = (time.now, report)
-        questions[kind] = nil
+        runningProbes[kind] = nil
         return report
     }
 }

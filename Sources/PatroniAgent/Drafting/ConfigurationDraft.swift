@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 struct ConfigurationDraft {
-    static let gap = "#FIXME"
+    static let placeholder = "#FIXME"
 
     var tree: JSONObject
     /// Further steps for the administrator, each written as a comment.
@@ -17,20 +17,20 @@ struct ConfigurationDraft {
     /// Creates a draft for a new cluster on this host. `address` is the address at which other hosts reach it. If it is
     /// nil, the draft uses the host name and listens on all addresses. `version` is the major version of PostgreSQL, or
     /// nil if it is not installed (CFG-308).
-    init(host: String = Machine.hostName, address: String?, version: Int? = nil, programs: FilePath = "") {
+    init(host: String = SystemInfo.hostName, address: String?, version: Int? = nil, programs: FilePath = "") {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
         let method = version < 10 ? "md5" : "scram-sha-256"
         var users: JSONObject = ["superuser": Self.user("postgres"), "replication": Self.user("replicator")]
         if version >= 11 { users["rewind"] = Self.user("rewinder") }
         var parameters = JSONObject(
-            ControlledParameter.all.compactMap { parameter in parameter.fallback.map { (parameter.name, $0) } })
+            ControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
         parameters["wal_level"] = "replica"
         // From PostgreSQL 19 on, the default is 128 because locks are counted differently.
         if version < 19 || version == .max { parameters["max_locks_per_transaction"] = 64 }
         if version < 13 { parameters["wal_keep_segments"] = 8 } else { parameters["wal_keep_size"] = "128MB" }
         tree = [
-            "scope": .string(Self.gap), "name": .string(host),
+            "scope": .string(Self.placeholder), "name": .string(host),
             "restapi": ["listen": .string("\(listen):8008"), "connect_address": .string("\(own):8008")],
             "bootstrap": [
                 "dcs": [
@@ -41,7 +41,7 @@ struct ConfigurationDraft {
             ],
             "postgresql": [
                 "listen": .string("\(listen):5432"), "connect_address": .string("\(own):5432"),
-                "data_dir": .string(Self.gap), "bin_dir": .string(programs.string), "authentication": .object(users),
+                "data_dir": .string(Self.placeholder), "bin_dir": .string(programs.string), "authentication": .object(users),
                 "pg_hba": [
                     "local all all peer", .string("host all all all \(method)"),
                     .string("host replication replicator all \(method)"),
@@ -52,13 +52,13 @@ struct ConfigurationDraft {
         ]
     }
 
-    private static func user(_ name: String) -> JSON { ["username": .string(name), "password": .string(gap)] }
+    private static func user(_ name: String) -> JSON { ["username": .string(name), "password": .string(placeholder)] }
 
     /// `PATRONI_*` variables override guessed values.
     mutating func apply(_ environment: JSONObject) {
         tree.apply(patch: environment)
         let stores = ["consul", "embedded", "etcd", "etcd3", "exhibitor", "kubernetes", "zookeeper"]
-        if !stores.contains(where: { tree[$0] != nil }) { tree["etcd3"] = ["host": .string(Self.gap)] }
+        if !stores.contains(where: { tree[$0] != nil }) { tree["etcd3"] = ["host": .string(Self.placeholder)] }
     }
 
     /// The file contents, with the sections in a natural reading order.
@@ -71,7 +71,7 @@ struct ConfigurationDraft {
         }
         let reference = FileReading.exists(EditorSchema.installedPath) ? EditorSchema.reference + "\n" : ""
         return """
-            \(reference)# Replace every \(Self.gap), then see what `patroni --validate-config` and `patroni preflight` say of this file.
+            \(reference)# Replace every \(Self.placeholder), then see what `patroni --validate-config` and `patroni preflight` say of this file.
             # `bootstrap` counts once, when the cluster is created. Later `patronictl edit-config` changes `bootstrap.dcs`.
             \(notes.map { "# \($0)\n" }.joined())\(sections.joined(separator: "\n"))
             """
@@ -80,10 +80,10 @@ struct ConfigurationDraft {
     /// Writes the file, or prints it if `path` is nil. It can contain passwords, so only its owner can read it.
     func write(to path: FilePath?) throws(FileError) {
         guard let path else { return Output.write(text, to: STDOUT_FILENO) }
-        var folder = FilePath(root: path.root)
+        var directory = FilePath(root: path.root)
         for part in path.components.dropLast() {
-            folder.append(part)
-            if !FileReading.exists(folder), mkdir(folder.string, 0o755) != 0 { throw FileError("make", folder, .last) }
+            directory.append(part)
+            if !FileReading.exists(directory), mkdir(directory.string, 0o755) != 0 { throw FileError("make", directory, .last) }
         }
         try AtomicFile.write(path, text, mode: 0o600)
     }

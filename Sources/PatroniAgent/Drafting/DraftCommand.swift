@@ -10,7 +10,7 @@ import SystemPackage
 
 struct DraftCommand {
     enum Source {
-        case nothing
+        case sample
         /// A running local server, with an optional connection string.
         case server(String?)
     }
@@ -22,17 +22,17 @@ struct DraftCommand {
         let address = await Self.address()
         var draft: ConfigurationDraft
         switch source {
-        case .nothing:
-            let folder = environment["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
-            let programs = await offPool { folder ?? ServerPrograms.installedFolder() ?? "" }
+        case .sample:
+            let directory = environment["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
+            let programs = await offPool { directory ?? BinDirectoryLocator.installedDirectory() ?? "" }
             let version = await PostgresPrograms(binDirectory: programs).majorVersion(
                 by: SystemTime().now + .seconds(10))
             draft = ConfigurationDraft(address: address, version: version, programs: programs)
         case .server(let text):
-            let login = try await login(text)
-            let server = try await ServerFacts.ask(login, by: SystemTime().now + .seconds(30))
+            let login = try await connectionString(text)
+            let server = try await ServerFacts.fetch(login, by: SystemTime().now + .seconds(30))
             draft = ConfigurationDraft(address: address, version: server.version / 10_000)
-            try draft.take(server, login, EnvironmentVariables.current, address: address)
+            try draft.importConfiguration(server, login, EnvironmentVariables.current, address: address)
         }
         draft.apply(environment)
         try draft.write(to: path)
@@ -41,23 +41,23 @@ struct DraftCommand {
     /// Returns the address at which other hosts reach this one. Loopback addresses are skipped, because Debian maps the
     /// host name to one.
     private static func address() async -> String? {
-        let addresses = await HostResolver.addresses(of: Machine.hostName, by: SystemTime().now + .seconds(5))
+        let addresses = await HostResolver.addresses(of: SystemInfo.hostName, by: SystemTime().now + .seconds(5))
             .filter { !$0.hasPrefix("127.") && $0 != "::1" && !$0.hasPrefix("fe80") }
         return addresses.first { !$0.contains(":") } ?? addresses.first.map { "[\($0)]" }
     }
 
     /// Builds the connection string. The password is written to the file, so the user is prompted for it even if the
     /// server does not require it (CFG-310).
-    private func login(_ text: String?) async throws -> ConnectionString {
+    private func connectionString(_ text: String?) async throws -> ConnectionString {
         var login = try ConnectionString(typed: text ?? "")
         let known = environment["postgresql"]?["authentication"]?["superuser"]
         login["user"] = login["user"] ?? EnvironmentVariables.value("PGUSER") ?? known?["username"]?.string
         login["password"] =
             login["password"] ?? EnvironmentVariables.value("PGPASSWORD") ?? known?["password"]?.pythonText
-        if login["password"] == nil, SecretInput.isPossible {
+        if login["password"] == nil, SecretInput.isAvailable {
             Output.write("Please enter the user password: ", to: 2)
             let typed = await offPool { SecretInput.readLine() }
-            Output.complain("")
+            Output.printError("")
             if let typed, !typed.isEmpty { login["password"] = typed }
         }
         return login

@@ -9,12 +9,12 @@ import SystemPackage
 
 extension ConfigurationDraft {
     /// The parameters that belong in the local configuration, because they refer to files and executables on one host.
-    private static let local: Set<String> = [
+    private static let localParameters: Set<String> = [
         "archive_command", "restore_command", "archive_cleanup_command", "recovery_end_command",
         "ssl_passphrase_command",
     ]
     /// The parameters that are set elsewhere in the file or are managed by the agent.
-    private static let placed: Set<String> = [
+    private static let excludedParameters: Set<String> = [
         "cluster_name", "config_file", "data_directory", "hba_file", "hot_standby", "ident_file", "listen_addresses",
         "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file", "recovery_min_apply_delay",
         "synchronous_standby_names",
@@ -22,11 +22,11 @@ extension ConfigurationDraft {
 
     /// Imports the configuration of a running server. `login` is the connection string that was used to query it. The
     /// agent connects in the same way if it is the superuser's.
-    mutating func take(
+    mutating func importConfiguration(
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {
         let facts = server.facts
-        guard let data = facts["data"].map({ FilePath($0) }), let programs = ServerPrograms.folder(ofServerIn: data)
+        guard let data = facts["data"].map({ FilePath($0) }), let programs = BinDirectoryLocator.directory(ofServerIn: data)
         else {
             throw DraftFailure(
                 "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
@@ -37,7 +37,7 @@ extension ConfigurationDraft {
         var postgres: JSONObject = [
             "data_dir": .string(data.string), "bin_dir": .string(programs.string),
             "listen": .string("\(listen):\(port)"),
-            "connect_address": .string("\(address ?? Machine.hostName):\(port)"),
+            "connect_address": .string("\(address ?? SystemInfo.hostName):\(port)"),
             "authentication": [
                 "superuser": .object(Self.superuser(login, variables, server)),
                 // Without a dedicated user, pg_rewind runs as the superuser, which is known to exist.
@@ -45,16 +45,16 @@ extension ConfigurationDraft {
             ],
         ]
         // Debian keeps the configuration files in a separate directory.
-        let folder = facts["config"].map { FilePath($0).parent } ?? data
-        if folder != data { postgres["config_dir"] = .string(folder.string) }
+        let directory = facts["config"].map { FilePath($0).parent } ?? data
+        if directory != data { postgres["config_dir"] = .string(directory.string) }
         let access = try Self.lines(of: facts["hba"].map { FilePath($0) })
         postgres["pg_hba"] = access.isEmpty ? .null : .array(access.map(JSON.string))
         let names = try Self.lines(of: facts["ident"].map { FilePath($0) })
         postgres["pg_ident"] = names.isEmpty ? .null : .array(names.map(JSON.string))
         tree.apply(patch: ["postgresql": .object(postgres)])
         if let scope = Self.scope(facts["cluster"] ?? "") { tree["scope"] = .string(scope) }
-        takeSettings(of: server)
-        takeReplicator(of: server, access)
+        importSettings(of: server)
+        importReplicationUser(of: server, access)
     }
 
     /// Returns the cluster name without slashes, which are path separators in the DCS. Debian uses names such as
@@ -64,12 +64,12 @@ extension ConfigurationDraft {
         return parts.isEmpty ? nil : parts.joined(separator: "-")
     }
 
-    private mutating func takeSettings(of server: ServerFacts) {
+    private mutating func importSettings(of server: ServerFacts) {
         var (cluster, local) = (JSONObject(), JSONObject())
-        for (name, value) in server.settings where !Self.placed.contains(name) {
+        for (name, value) in server.settings where !Self.excludedParameters.contains(name) {
             // A value that the agent would reject is left at its default.
             guard ControlledParameter.read([name: .string(value)]).warnings.isEmpty else { continue }
-            if Self.local.contains(name) { local[name] = .string(value) } else { cluster[name] = .string(value) }
+            if Self.localParameters.contains(name) { local[name] = .string(value) } else { cluster[name] = .string(value) }
         }
         tree.apply(patch: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": .null]]], "postgresql": ["parameters": .null],
@@ -84,8 +84,8 @@ extension ConfigurationDraft {
 
     /// Selects the replication user. Replicas need a role with REPLICATION, which the agent creates only when it
     /// bootstraps a new cluster.
-    private mutating func takeReplicator(of server: ServerFacts, _ access: [String]) {
-        if let name = server.replicators.first {
+    private mutating func importReplicationUser(of server: ServerFacts, _ access: [String]) {
+        if let name = server.replicationRoles.first {
             tree.apply(patch: ["postgresql": ["authentication": ["replication": ["username": .string(name)]]]])
         } else {
             notes.append(
@@ -106,7 +106,7 @@ extension ConfigurationDraft {
 
     /// The first PostgreSQL version that supports each libpq option. Options that the server's binaries do not support
     /// are omitted (CFG-316).
-    private static let since = [
+    private static let minimumVersions = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
     ]
@@ -115,9 +115,9 @@ extension ConfigurationDraft {
         _ login: ConnectionString, _ variables: [String: String], _ server: ServerFacts
     ) -> JSONObject {
         var user: JSONObject = [
-            "username": .string(server.facts["login"] ?? "postgres"), "password": .string(login["password"] ?? gap),
+            "username": .string(server.facts["login"] ?? "postgres"), "password": .string(login["password"] ?? placeholder),
         ]
-        for option in Schema.connectionOptions where server.version >= since[option] ?? 0 {
+        for option in Schema.connectionOptions where server.version >= minimumVersions[option] ?? 0 {
             // For example, the variable for `channel_binding` is PGCHANNELBINDING.
             let variable = "PG" + option.filter { $0 != "_" }.uppercased()
             if let value = login[option] ?? variables[variable], !value.isEmpty { user[option] = .string(value) }

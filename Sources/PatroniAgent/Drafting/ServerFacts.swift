@@ -18,25 +18,25 @@ struct ServerFacts: Sendable {
     /// members.
     var settings: [(name: String, value: String)]
     /// The roles that are allowed to replicate, excluding superusers.
-    var replicators: [String]
+    var replicationRoles: [String]
 
-    private static let question = """
+    private static let factsQuery = """
         SELECT current_user AS login, pg_catalog.current_setting('is_superuser') AS super,
         pg_catalog.current_setting('cluster_name') AS cluster, pg_catalog.current_setting('data_directory') AS data,
         pg_catalog.current_setting('config_file') AS config, pg_catalog.current_setting('hba_file') AS hba,
         pg_catalog.current_setting('ident_file') AS ident, pg_catalog.current_setting('listen_addresses') AS listen,
         pg_catalog.current_setting('port') AS port
         """
-    private static let roles = """
+    private static let rolesQuery = """
         SELECT rolname FROM pg_catalog.pg_roles WHERE rolreplication AND rolcanlogin AND NOT rolsuper ORDER BY rolname
         """
 
     /// Queries the server. It requires a superuser, because other roles cannot read all settings.
-    static func ask(_ login: ConnectionString, by deadline: Moment) async throws(DraftFailure) -> ServerFacts {
+    static func fetch(_ login: ConnectionString, by deadline: Moment) async throws(DraftFailure) -> ServerFacts {
         let server: ServerFacts
         do throws(SQLError) {
             let connection = try await SQLConnection.open(login, by: deadline)
-            guard let facts = try await connection.query(question, by: deadline).first else {
+            guard let facts = try await connection.query(factsQuery, by: deadline).first else {
                 throw .connectionLost("no answer about the server")
             }
             let settings =
@@ -45,7 +45,7 @@ struct ServerFacts: Sendable {
                 version: await connection.serverVersion, facts: facts,
                 settings: settings.compactMap { row in row["name"].flatMap { name in row["value"].map { (name, $0) } }
                 },
-                replicators: try await connection.query(roles, by: deadline).compactMap { $0["rolname"] })
+                replicationRoles: try await connection.query(rolesQuery, by: deadline).compactMap { $0["rolname"] })
             await connection.close()
         } catch {
             throw DraftFailure("PostgreSQL can't be asked: \(error); --dsn and PGPASSWORD say how to log in")

@@ -15,8 +15,8 @@ final class NoticeSender: Notifier {
     private struct State {
         var settings: NotificationSettings
         /// The delivery task of the newest notification. It waits for all earlier ones, which preserves the order.
-        var last: Task<Void, Never>?
-        var waiting = 0
+        var lastDelivery: Task<Void, Never>?
+        var pendingCount = 0
     }
 
     /// The maximum number of notifications that are queued while the receiver is unresponsive.
@@ -25,50 +25,50 @@ final class NoticeSender: Notifier {
 
     private let state: Mutex<State>
     private let scope: String
-    private let me: MemberName
+    private let memberName: MemberName
     private let time: any TimeSource
     private let log: Logger
 
     init(
-        _ settings: NotificationSettings, scope: String, me: MemberName, time: any TimeSource = SystemTime(),
+        _ settings: NotificationSettings, scope: String, memberName: MemberName, time: any TimeSource = SystemTime(),
         logger: Logger
     ) {
         state = Mutex(State(settings: settings))
         self.scope = scope
-        self.me = me
+        self.memberName = memberName
         self.time = time
         log = logger
     }
 
-    func follow(_ settings: NotificationSettings) { state.withLock { $0.settings = settings } }
+    func apply(_ settings: NotificationSettings) { state.withLock { $0.settings = settings } }
 
-    func tell(_ notice: Notice) {
+    func send(_ notice: Notice) {
         let at = time.wallTime
-        let isTaken = state.withLock { state in
+        let isAccepted = state.withLock { state in
             let settings = state.settings
             if settings.url == nil, settings.command == nil { return true }
-            guard state.waiting < Self.capacity else { return false }
-            state.waiting += 1
-            let before = state.last
-            state.last = Task {
+            guard state.pendingCount < Self.capacity else { return false }
+            state.pendingCount += 1
+            let before = state.lastDelivery
+            state.lastDelivery = Task {
                 await before?.value
                 await self.deliver(notice, settings, at: at)
-                self.state.withLock { $0.waiting -= 1 }
+                self.state.withLock { $0.pendingCount -= 1 }
             }
             return true
         }
-        if !isTaken { log.error("notification dropped, too many wait already: \(notice.text)") }
+        if !isAccepted { log.error("notification dropped, too many wait already: \(notice.text)") }
     }
 
     /// Waits until every notification has been delivered or abandoned. Used by tests.
-    func drain() async { await state.withLock { $0.last }?.value }
+    func drain() async { await state.withLock { $0.lastDelivery }?.value }
 
     private func deliver(_ notice: Notice, _ settings: NotificationSettings, at: WallTime) async {
         if let url = settings.url {
-            await trying("the webhook", notice) { await self.post(notice, to: url, at: at) }
+            await deliverWithRetries("the webhook", notice) { await self.post(notice, to: url, at: at) }
         }
         if let command = settings.command {
-            await trying("notifications.command", notice) { await self.run(command, notice) }
+            await deliverWithRetries("notifications.command", notice) { await self.run(command, notice) }
         }
     }
 
@@ -79,7 +79,7 @@ final class NoticeSender: Notifier {
         case refused(String)
     }
 
-    private func trying(_ what: String, _ notice: Notice, _ attempt: () async -> Attempt) async {
+    private func deliverWithRetries(_ what: String, _ notice: Notice, _ attempt: () async -> Attempt) async {
         var pause = Duration.seconds(1)
         for number in 1...Self.attempts {
             switch await attempt() {
@@ -99,7 +99,7 @@ final class NoticeSender: Notifier {
     private func post(_ notice: Notice, to url: String, at: WallTime) async -> Attempt {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]
-        request.body = Array(notice.json(scope: scope, from: me, at: at).text().utf8)
+        request.body = Array(notice.json(scope: scope, from: memberName, at: at).text().utf8)
         do throws(HTTPFailure) {
             // Use a new connection for each notification, because they can be months apart.
             let transport = try HTTPTransport(time: time)
@@ -109,20 +109,20 @@ final class NoticeSender: Notifier {
             await transport.shutdown()
             let status = try result.get().status
             if (200..<300).contains(status) { return .delivered }
-            let isPassing = status >= 500 || status == 408 || status == 429
-            return isPassing ? .failed("status \(status)") : .refused("status \(status)")
+            let isTransient = status >= 500 || status == 408 || status == 429
+            return isTransient ? .failed("status \(status)") : .refused("status \(status)")
         } catch {
             return .failed("\(error)")
         }
     }
 
     private func run(_ command: String, _ notice: Notice) async -> Attempt {
-        guard let words = CommandWords(command) else { return .refused("can't make out the words of: \(command)") }
+        guard let words = ParsedCommand(command) else { return .refused("can't make out the words of: \(command)") }
         let arguments = words.arguments + [notice.event.rawValue, notice.member.text, scope, notice.text]
         do throws(ProgramError) {
             let result = try await ProgramRun([words.executable] + arguments, output: .inherited)
                 .result(by: time.now + .seconds(60))
-            return result.isSuccess ? .delivered : .failed("it ended with \(result.ending)")
+            return result.isSuccess ? .delivered : .failed("it ended with \(result.termination)")
         } catch {
             return .failed("\(error)")
         }

@@ -29,7 +29,7 @@ struct AgentAccess: Sendable {
 
     /// Fails if the agent does not write `pg_hba.conf`. `systemUser` is the account that runs the agent, if it is
     /// known.
-    init?(_ postgres: PostgresSettings, systemUser: String? = Machine.isSuperuser ? nil : SystemUser.current?.name)
+    init?(_ postgres: PostgresSettings, systemUser: String? = SystemInfo.isSuperuser ? nil : SystemUser.current?.name)
         async
     {
         guard let lines = postgres.hba, !lines.isEmpty, postgres.parameters["hba_file"] == nil else { return nil }
@@ -41,7 +41,7 @@ struct AgentAccess: Sendable {
         user = connection["user"] ?? systemUser ?? ""
         hasPassword = connection["password"] != nil
         database = postgres.database
-        let offersTLS = postgres.parameters["ssl"].flatMap(Tags.truth) != false
+        let offersTLS = postgres.parameters["ssl"].flatMap(Tags.parseBoolean) != false
         tlsModes =
             switch connection["sslmode"] {
             case "disable": [false]

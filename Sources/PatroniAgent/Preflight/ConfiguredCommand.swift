@@ -27,7 +27,7 @@ struct ConfiguredCommand: Sendable {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
         let problems = commands.compactMap(\.finding)
         if commands.isEmpty || !problems.isEmpty { return problems }
-        return [.good("commands", "found: \(commands.map(\.setting).joined(separator: ", "))")]
+        return [.ok("commands", "found: \(commands.map(\.setting).joined(separator: ", "))")]
     }
 
     private static func all(_ local: AgentConfiguration, standby: RemoteSource?, isBootstrapped: Bool) -> [Self] {
@@ -35,7 +35,7 @@ struct ConfiguredCommand: Sendable {
         func add(_ setting: String, _ text: String?, _ kind: Kind = .direct) {
             guard let text, !text.isEmpty else { return }
             let command = ConfiguredCommand(setting: setting, text: text, kind: kind)
-            if kind != .shell || command.startsWithProgram { commands.append(command) }
+            if kind != .shell || command.startsWithExecutable { commands.append(command) }
         }
         let postgres = local.postgres
         for method in Set(postgres.replicaMethods + (standby?.createReplicaMethods ?? [])).sorted()
@@ -82,8 +82,8 @@ struct ConfiguredCommand: Sendable {
     ]
 
     /// False if only a shell in the data directory can resolve the first word.
-    private var startsWithProgram: Bool {
-        guard let word = CommandWords(text)?.executable, !Self.shellWords.contains(word) else { return false }
+    private var startsWithExecutable: Bool {
+        guard let word = ParsedCommand(text)?.executable, !Self.shellWords.contains(word) else { return false }
         return word.allSatisfy { $0.isLetter || $0.isNumber || "/._-+".contains($0) }
             && (word.hasPrefix("/") || !word.contains("/"))
     }
@@ -92,14 +92,14 @@ struct ConfiguredCommand: Sendable {
     private var finding: Finding? {
         guard let problem else { return nil }
         return Finding(
-            "commands", kind == .direct ? .bad : .doubtful, "\(setting): \(problem)",
+            "commands", kind == .direct ? .failure : .warning, "\(setting): \(problem)",
             remedy: kind == .unused
                 ? "the command is needed only to bootstrap a new cluster"
                 : "install the command on this node, or correct the setting")
     }
 
     private var problem: String? {
-        guard let name = CommandWords(text)?.executable else { return "the command is empty or has an unmatched quote" }
+        guard let name = ParsedCommand(text)?.executable else { return "the command is empty or has an unmatched quote" }
         guard let path = Self.executableFile(name) else {
             if !name.contains("/") { return "could not find \"\(name)\" in PATH" }
             return FileReading.exists(FilePath(name))
@@ -112,7 +112,7 @@ struct ConfiguredCommand: Sendable {
     }
 
     private static func executableFile(_ name: String) -> FilePath? {
-        Machine.findProgram(name).flatMap { (try? FileReading.kind($0)) == .file ? $0 : nil }
+        SystemInfo.findExecutable(name).flatMap { (try? FileReading.kind($0)) == .file ? $0 : nil }
     }
 
     /// Returns the interpreter in a script's `#!` line and, if that is `env`, the executable that `env` runs.

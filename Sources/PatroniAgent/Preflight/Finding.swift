@@ -5,28 +5,28 @@ import PatroniSupport
 /// The result of one preflight check.
 struct Finding: Sendable, Equatable {
     enum Verdict: String, Sendable, Equatable {
-        case good = "ok"
+        case ok = "ok"
         /// The member works, but not reliably or not for long.
-        case doubtful = "warn"
+        case warning = "warn"
         /// The member cannot work.
-        case bad = "FAIL"
+        case failure = "FAIL"
     }
 
     var check: String
     var verdict: Verdict
     /// What the check found.
-    var saw: String
+    var detail: String
     /// The advice for the administrator, or nil if no action is needed.
     var remedy: String?
 
-    init(_ check: String, _ verdict: Verdict, _ saw: String, remedy: String? = nil) {
+    init(_ check: String, _ verdict: Verdict, _ detail: String, remedy: String? = nil) {
         self.check = check
         self.verdict = verdict
-        self.saw = saw
+        self.detail = detail
         self.remedy = remedy
     }
 
-    static func good(_ check: String, _ saw: String) -> Finding { Finding(check, .good, saw) }
+    static func ok(_ check: String, _ saw: String) -> Finding { Finding(check, .ok, saw) }
 }
 
 /// All findings, in the order in which they matter when a member starts.
@@ -35,9 +35,9 @@ struct PreflightReport: Sendable {
     /// The manifest that a Kubernetes administrator has to apply. It is empty if no permission is missing.
     var manifest = ""
 
-    var isReady: Bool { !findings.contains { $0.verdict == .bad } }
+    var isReady: Bool { !findings.contains { $0.verdict == .failure } }
     /// The exit status: 0 if the member can start, and 1 otherwise.
-    var status: Int32 { isReady ? 0 : 1 }
+    var exitStatus: Int32 { isReady ? 0 : 1 }
 
     var text: String {
         let width = findings.map(\.check.count).max() ?? 0
@@ -45,13 +45,13 @@ struct PreflightReport: Sendable {
         for finding in findings {
             let verdict = finding.verdict.rawValue
             let name = finding.check + String(repeating: " ", count: width - finding.check.count)
-            lines.append("\(verdict)\(String(repeating: " ", count: 6 - verdict.count))\(name)  \(finding.saw)")
+            lines.append("\(verdict)\(String(repeating: " ", count: 6 - verdict.count))\(name)  \(finding.detail)")
             if let remedy = finding.remedy {
                 lines += remedy.split(separator: "\n").map { String(repeating: " ", count: width + 8) + "→ \($0)" }
             }
         }
-        let bad = findings.count { $0.verdict == .bad }
-        let doubtful = findings.count { $0.verdict == .doubtful }
+        let bad = findings.count { $0.verdict == .failure }
+        let doubtful = findings.count { $0.verdict == .warning }
         let warnings = doubtful == 0 ? "" : ", \(doubtful) warnings"
         lines.append(bad == 0 ? "ready\(warnings)" : "not ready: \(bad) of \(findings.count) checks failed\(warnings)")
         if !manifest.isEmpty { lines += ["", "# kubectl apply -f - grants what is missing:", manifest] }
@@ -62,7 +62,7 @@ struct PreflightReport: Sendable {
         let list = findings.map { finding -> JSON in
             var object: JSONObject = [
                 "check": .string(finding.check), "verdict": .string(finding.verdict.rawValue.lowercased()),
-                "saw": .string(finding.saw),
+                "saw": .string(finding.detail),
             ]
             if let remedy = finding.remedy { object["remedy"] = .string(remedy) }
             return .object(object)

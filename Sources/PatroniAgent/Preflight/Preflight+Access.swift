@@ -12,20 +12,20 @@ extension Preflight {
     func connectionFinding(isRunning: Bool) async -> Finding? {
         let name = "agent's connection"
         let access = await AgentAccess(postgres)
-        let remedy = access?.remedy(isLocal: configuration.tree["postgresql"]?["pg_hba"] != nil)
-        if let access, access.verdict == .denied { return Finding(name, .bad, access.problem, remedy: remedy) }
+        let remedy = access?.remedy(isLocal: configuration.localTree["postgresql"]?["pg_hba"] != nil)
+        if let access, access.verdict == .denied { return Finding(name, .failure, access.problem, remedy: remedy) }
         guard isRunning else { return nil }
         do throws(SQLError) {
             try await SQLConnection.open(postgres.agentConnection, by: time.now + .seconds(5)).close()
-            return .good(name, "accepted by PostgreSQL")
+            return .ok(name, "accepted by PostgreSQL")
         } catch {
-            guard let refusal = LoginRefusal(error), [.access, .login].contains(refusal.cause) else { return nil }
-            if refusal.cause == .login { return Finding(name, .bad, refusal.words, remedy: refusal.advice) }
+            guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause) else { return nil }
+            if refusal.cause == .credentials { return Finding(name, .failure, refusal.message, remedy: refusal.advice) }
             guard access?.verdict == .allowed else {
-                return Finding(name, .bad, refusal.words, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
+                return Finding(name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
             }
             return Finding(
-                name, .doubtful, refusal.words,
+                name, .warning, refusal.message,
                 remedy: "postgresql.pg_hba admits the agent but is not loaded yet: run \"systemctl reload patroni\"")
         }
     }
@@ -33,13 +33,13 @@ extension Preflight {
     func ownershipFindings() async -> [Finding] {
         var findings = await DebianCluster.owning(postgres.dataDirectory).map { cluster in
             Finding(
-                "Debian cluster", .doubtful,
+                "Debian cluster", .warning,
                 "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
                     + "postgresql-\(cluster.version) deletes it", remedy: "run \"patroni unregister\" as root")
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: local.scope)) })?.isRemoved == true {
             findings.append(
-                Finding("membership", .bad, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
+                Finding("membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
         }
         return findings
     }

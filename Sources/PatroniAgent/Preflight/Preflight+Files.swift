@@ -20,12 +20,12 @@ extension Preflight {
             // An inaccessible data directory is reported by the check "data directory".
             guard await offPool({ FileReading.exists(file) }) else { return nil }
             return Finding(
-                name, .bad, reason,
-                remedy: "chown it to uid \(Machine.userID) and set its mode to 0600; the data are there")
-        case .holds(let control): return .good(name, control.state.rawValue)
+                name, .failure, reason,
+                remedy: "chown it to uid \(SystemInfo.userID) and set its mode to 0600; the data are there")
+        case .initialized(let control): return .ok(name, control.state.rawValue)
         case .unreadable(let reason):
             return Finding(
-                name, .bad, reason,
+                name, .failure, reason,
                 remedy:
                     "PostgreSQL can't start with it: \"patronictl reinit \(local.scope) \(local.name)\" copies the leader's "
                     + "data, a backup brings back those of a cluster without one")
@@ -34,31 +34,31 @@ extension Preflight {
 
     /// The finding for `config_dir`, or nil if the configuration is in the data directory. It blocks on the disk.
     var configurationDirectoryFinding: Finding? {
-        let folder = postgres.configDirectory
-        if folder == postgres.dataDirectory { return nil }
-        guard FileReading.exists(folder) else {
+        let directory = postgres.configDirectory
+        if directory == postgres.dataDirectory { return nil }
+        guard FileReading.exists(directory) else {
             // The agent creates the directory and populates it from the data directory.
-            let parent = Self.nearestExisting(folder)
-            if (try? FileReading.kind(parent)) == .directory, Machine.mayWrite(parent) {
-                return .good("config_dir", "\(folder) will be made")
+            let parent = Self.nearestExisting(directory)
+            if (try? FileReading.kind(parent)) == .directory, SystemInfo.isWritable(parent) {
+                return .ok("config_dir", "\(directory) will be made")
             }
             return Finding(
-                "config_dir", .bad, "\(folder) is not there",
-                remedy: "make it, owned by uid \(Machine.userID), or correct postgresql.config_dir")
+                "config_dir", .failure, "\(directory) is not there",
+                remedy: "make it, owned by uid \(SystemInfo.userID), or correct postgresql.config_dir")
         }
-        guard Machine.mayWrite(folder) else {
+        guard SystemInfo.isWritable(directory) else {
             return Finding(
-                "config_dir", .bad, "\(folder) can't be written to", remedy: "chown it to uid \(Machine.userID)")
+                "config_dir", .failure, "\(directory) can't be written to", remedy: "chown it to uid \(SystemInfo.userID)")
         }
-        return .good("config_dir", folder.string)
+        return .ok("config_dir", directory.string)
     }
 
     /// The findings for the configured certificates. It blocks on the disk.
     var certificateFindings: [Finding] {
-        let named = NamedCertificate.warning(local.store).map { Finding("certificates", .doubtful, $0) }
+        let named = EtcdCommonNameCheck.warning(local.dcs).map { Finding("certificates", .warning, $0) }
         return CertificateProblem.find(in: local, at: time.wallTime).map { problem in
             Finding(
-                "certificates", problem.isOver ? .bad : .doubtful, problem.description,
+                "certificates", problem.isInvalid ? .failure : .warning, problem.description,
                 remedy: "renew it; then \"patronictl reload\", or SIGHUP, makes a running member read it")
         } + [named].compactMap(\.self)
     }

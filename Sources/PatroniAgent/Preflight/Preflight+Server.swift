@@ -11,32 +11,32 @@ extension Preflight {
     // MARK: User and binaries
 
     var userFinding: Finding {
-        let user = Machine.userID
+        let user = SystemInfo.userID
         if user == 0 {
             return Finding(
-                "user", .bad, "root, as whom PostgreSQL refuses to run",
+                "user", .failure, "root, as whom PostgreSQL refuses to run",
                 remedy: "start patroni as the user that owns the data directory")
         }
-        if let found = SystemUser.current { return .good("user", "\(found.name) (uid \(user))") }
+        if let found = SystemUser.current { return .ok("user", "\(found.name) (uid \(user))") }
         let isNeeded = !FileReading.exists(postgres.dataDirectory.appending("PG_VERSION"))
         return Finding(
-            "user", isNeeded ? .bad : .doubtful, "uid \(user) has no name", remedy: BootstrapError.namelessUser)
+            "user", isNeeded ? .failure : .warning, "uid \(user) has no name", remedy: BootstrapError.missingUserNameHint)
     }
 
-    func programFinding(_ version: Int?) -> Finding {
-        let missing = PostgresProgram.allCases.map(programs.path).filter { Machine.findProgram($0) == nil }
+    func binariesFinding(_ version: Int?) -> Finding {
+        let missing = PostgresProgram.allCases.map(programs.path).filter { SystemInfo.findExecutable($0) == nil }
         let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory.string
         if !missing.isEmpty {
             return Finding(
-                "programs", .bad, "not found: \(missing.joined(separator: ", "))",
+                "programs", .failure, "not found: \(missing.joined(separator: ", "))",
                 remedy:
                     "set postgresql.bin_dir (or PATRONI_POSTGRESQL_BIN_DIR) to the folder with PostgreSQL's programs")
         }
         guard let version else {
-            return Finding("programs", .bad, "\(programs.path(.postgres)) does not tell its version")
+            return Finding("programs", .failure, "\(programs.path(.postgres)) does not tell its version")
         }
-        if let obstacle = OldestVersion.obstacle(version) { return Finding("programs", .bad, obstacle) }
-        return .good("programs", "PostgreSQL \(version) in \(place)")
+        if let obstacle = OldestVersion.unsupportedReason(version) { return Finding("programs", .failure, obstacle) }
+        return .ok("programs", "PostgreSQL \(version) in \(place)")
     }
 
     // MARK: Data directory
@@ -44,10 +44,10 @@ extension Preflight {
     /// Checks the ownership, version and free space of the data directory. This call blocks.
     func directoryFindings(_ version: Int?) -> [Finding] {
         let path = postgres.dataDirectory
-        guard DataDirectoryRemoval.isPossible(path) else {
+        guard DataDirectoryRemoval.isRemovable(path) else {
             return [
                 Finding(
-                    "data directory", .bad, "\(path) belongs to the system: it would never be emptied for a new copy",
+                    "data directory", .failure, "\(path) belongs to the system: it would never be emptied for a new copy",
                     remedy: "set postgresql.data_dir to a directory of its own, without .. in it")
             ]
         }
@@ -55,20 +55,20 @@ extension Preflight {
             guard let found = try FileOwnership.of(path) else {
                 return [absentDirectoryFinding(path), spaceFinding(path)]
             }
-            let access = Self.accessFinding(path, found, user: Machine.userID)
+            let access = Self.accessFinding(path, found, user: SystemInfo.userID)
             return [access, Self.versionFinding(DataDirectoryVersion.read(path), version), spaceFinding(path)]
         } catch {
-            return [Finding("data directory", .bad, error.description)]
+            return [Finding("data directory", .failure, error.description)]
         }
     }
 
     /// The agent creates a missing data directory if it has write permission on the parent.
     private func absentDirectoryFinding(_ path: FilePath) -> Finding {
         let parent = Self.nearestExisting(path)
-        if Machine.mayWrite(parent) { return .good("data directory", "\(path) will be made") }
+        if SystemInfo.isWritable(parent) { return .ok("data directory", "\(path) will be made") }
         return Finding(
-            "data directory", .bad, "\(path) is not there, and uid \(Machine.userID) may not write to \(parent)",
-            remedy: "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(Machine.userID) \(parent)"
+            "data directory", .failure, "\(path) is not there, and uid \(SystemInfo.userID) may not write to \(parent)",
+            remedy: "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(SystemInfo.userID) \(parent)"
         )
     }
 
@@ -80,22 +80,22 @@ extension Preflight {
     static func accessFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32) -> Finding {
         let mode = FileOwnership.text(mode: found.mode)
         guard found.user == user else {
-            let obstacle = DataDirectoryObstacle.notOurs(path: path, owner: found.user, us: user)
+            let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.user, us: user)
             return Finding(
-                "data directory", .bad, "mode \(mode), owned by uid \(found.user)", remedy: obstacle.description)
+                "data directory", .failure, "mode \(mode), owned by uid \(found.user)", remedy: obstacle.description)
         }
-        if DataDirectoryAccess.isAccepted(found.mode) { return .good("data directory", "\(path), mode \(mode), ours") }
+        if DataDirectoryAccess.isAccepted(found.mode) { return .ok("data directory", "\(path), mode \(mode), ours") }
         return Finding(
-            "data directory", .doubtful, "\(path) has mode \(mode), which PostgreSQL refuses",
+            "data directory", .warning, "\(path) has mode \(mode), which PostgreSQL refuses",
             remedy: "it is corrected at the start; to keep a volume's fsGroup from doing it again: "
                 + "fsGroupChangePolicy: OnRootMismatch")
     }
 
     static func versionFinding(_ data: Int?, _ programs: Int?) -> Finding {
-        guard let data else { return .good("data", "none yet: a new cluster, or a copy of the leader") }
-        guard let programs, data != programs else { return .good("data", "of PostgreSQL \(data)") }
+        guard let data else { return .ok("data", "none yet: a new cluster, or a copy of the leader") }
+        guard let programs, data != programs else { return .ok("data", "of PostgreSQL \(data)") }
         return Finding(
-            "data", .bad, "of PostgreSQL \(data), but the programs are version \(programs)",
+            "data", .failure, "of PostgreSQL \(data), but the programs are version \(programs)",
             remedy: "use the programs of \(data), or upgrade the data with pg_upgrade")
     }
 
@@ -103,23 +103,23 @@ extension Preflight {
     private func spaceFinding(_ path: FilePath) -> Finding {
         do throws(FileError) {
             return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExisting(path)))
-        } catch { return Finding("free space", .doubtful, error.description) }
+        } catch { return Finding("free space", .warning, error.description) }
     }
 
     static func spaceFinding(_ space: FileSystemSpace) -> Finding {
-        let saw = "\(size(space.available)) of \(size(space.size)) free"
-        if space.isReadOnly { return Finding("free space", .bad, "the file system is mounted read-only") }
+        let detail = "\(formatSize(space.available)) of \(formatSize(space.size)) free"
+        if space.isReadOnly { return Finding("free space", .failure, "the file system is mounted read-only") }
         if space.available < 64 << 20 {
-            return Finding("free space", .bad, saw, remedy: "PostgreSQL stops when it can't write its WAL: make room")
+            return Finding("free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
         }
         // Warn below the space for sixteen WAL segments and a checkpoint, or below 5% of the volume.
         if space.available < 1 << 30 || space.available < space.size / 20 {
-            return Finding("free space", .doubtful, saw, remedy: "a replica that is away lets the WAL grow: make room")
+            return Finding("free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
         }
-        return .good("free space", saw)
+        return .ok("free space", detail)
     }
 
-    static func size(_ bytes: UInt64) -> String {
+    static func formatSize(_ bytes: UInt64) -> String {
         let tenths = bytes * 10 / (1 << 30)
         return tenths >= 10 ? "\(tenths / 10).\(tenths % 10) GB" : "\(bytes >> 20) MB"
     }
@@ -128,21 +128,21 @@ extension Preflight {
 
     /// Checks that the directories the member writes to, other than the data directory, are writable. It blocks on the
     /// disk.
-    var placeFindings: [Finding] {
+    var writablePathFindings: [Finding] {
         var places = [("postgresql.pgpass", postgres.passfile.parent)]
-        if let folder = local.log.options.directory { places.append(("log.dir", folder)) }
+        if let directory = local.log.options.directory { places.append(("log.dir", directory)) }
         if local.flightRecord.isEnabled {
             places.append(("flight_record.path", local.flightRecord.path.parent))
         }
         let sockets = Parameters.text(postgres.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
-        for folder in sockets.split(separator: ",") {
-            places.append(("unix_socket_directories", FilePath(String(folder.drop { $0 == " " }))))
+        for directory in sockets.split(separator: ",") {
+            places.append(("unix_socket_directories", FilePath(String(directory.drop { $0 == " " }))))
         }
-        let refused = places.filter { !$0.1.isEmpty && !Machine.mayWrite(Self.nearestExisting($0.1)) }
-        if refused.isEmpty { return [.good("places", "all that is written to can be written to")] }
-        return refused.map { name, folder in
+        let refused = places.filter { !$0.1.isEmpty && !SystemInfo.isWritable(Self.nearestExisting($0.1)) }
+        if refused.isEmpty { return [.ok("places", "all that is written to can be written to")] }
+        return refused.map { name, directory in
             Finding(
-                "places", name == "flight_record.path" ? .doubtful : .bad, "\(name): \(folder) can't be written to",
+                "places", name == "flight_record.path" ? .warning : .failure, "\(name): \(directory) can't be written to",
                 remedy: "let \(name) point to a volume; with a read-only root file system to an emptyDir")
         }
     }
@@ -151,7 +151,7 @@ extension Preflight {
 
     func postgresPortFinding(_ server: Postmaster?) async -> Finding {
         let port = postgres.port
-        if let server { return .good("PostgreSQL's port", "\(port): our PostgreSQL runs (pid \(server.pid))") }
+        if let server { return .ok("PostgreSQL's port", "\(port): our PostgreSQL runs (pid \(server.pid))") }
         let first = postgres.listenAddresses.split(separator: ",").first.map(String.init)
         return await portFinding("PostgreSQL's port", port, at: first ?? "")
     }
@@ -159,22 +159,22 @@ extension Preflight {
     func restPortFinding() async -> Finding {
         let listen = local.restAPI.listen
         let port = listen.port
-        if let patroni = await OwnMember.identity(
-            at: listen, isTLS: local.restAPI.tls != nil, client: local.control.tls, patience: .seconds(2))
+        if let patroni = await LocalAgentProbe.identity(
+            at: listen, isTLS: local.restAPI.tls != nil, client: local.control.tls, timeout: .seconds(2))
         {
             let name = patroni["name"]?.string ?? "?"
             if name == local.name.text, patroni["scope"]?.string == local.scope {
-                return .good("REST API's port", "\(port): this member's agent runs already")
+                return .ok("REST API's port", "\(port): this member's agent runs already")
             }
-            return Finding("REST API's port", .bad, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
+            return Finding("REST API's port", .failure, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
         }
         return await portFinding("REST API's port", port, at: listen.host)
     }
 
     private func portFinding(_ name: String, _ port: Int, at host: String) async -> Finding {
-        guard let number = UInt16(exactly: port) else { return Finding(name, .bad, "\(port) is no port") }
-        if await offPool({ Machine.isPortFree(number, at: host) }) { return .good(name, "\(port) is free") }
+        guard let number = UInt16(exactly: port) else { return Finding(name, .failure, "\(port) is no port") }
+        if await offPool({ SystemInfo.isPortFree(number, at: host) }) { return .ok(name, "\(port) is free") }
         return Finding(
-            name, .bad, "\(port) is used by somebody else", remedy: "ss -ltnp 'sport = :\(port)' tells by whom")
+            name, .failure, "\(port) is used by somebody else", remedy: "ss -ltnp 'sport = :\(port)' tells by whom")
     }
 }

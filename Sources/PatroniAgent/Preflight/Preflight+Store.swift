@@ -14,41 +14,41 @@ import SystemPackage
 
 extension Preflight {
     /// The number of timed reads. It is enough to reveal a slow read without burdening the DCS.
-    private static let reads = 7
+    private static let timedReadCount = 7
 
-    func storeFindings() async -> (findings: [Finding], manifest: String) {
-        let deadline = time.now + patience
+    func dcsFindings() async -> (findings: [Finding], manifest: String) {
+        let deadline = time.now + timeout
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
-        let store: any ConfigurationStore
-        do throws(StoreFailure) {
-            store = try StoreFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
-        } catch { return ([Finding("store", .bad, error.description)] + (await commandFindings(nil)), "") }
+        let dcs: any DCSClient
+        do throws(DCSError) {
+            dcs = try DCSFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
+        } catch { return ([Finding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
         var found: Cluster?
         var findings: [Finding] = []
-        do throws(StoreFailure) {
-            let (times, cluster) = try await timings(store, by: deadline)
+        do throws(DCSError) {
+            let (times, cluster) = try await measureReads(dcs, by: deadline)
             found = cluster
-            findings.append(.good("store", "\(store.kind): \(Self.words(cluster))"))
-            findings.append(Self.speedFinding(times, settings: configuration.cluster))
-            findings.append(await systemFinding(cluster))
-            if ClusterHome.isInQuestion(cluster) { findings += [await homeFinding()].compactMap(\.self) }
+            findings.append(.ok("store", "\(dcs.kind): \(Self.summary(cluster))"))
+            findings.append(Self.latencyFinding(times, settings: configuration.cluster))
+            findings.append(await systemIdentifierFinding(cluster))
+            if ClusterLocation.needsCheck(cluster) { findings += [await clusterLocationFinding()].compactMap(\.self) }
         } catch {
             let text = "\(error)"
             findings.append(
                 Finding(
-                    "store", .bad, text.hasPrefix(store.kind) ? text : "\(store.kind): \(text)",
+                    "store", .failure, text.hasPrefix(dcs.kind) ? text : "\(dcs.kind): \(text)",
                     remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
         }
-        await store.close()
-        let (rights, manifest) = Self.rightsFindings(await StoreProbe.rights(local, time: time, by: deadline))
+        await dcs.close()
+        let (rights, manifest) = Self.permissionFindings(await DCSProbe.checkPermissions(local, time: time, by: deadline))
         findings += rights
-        if let leaves = await StoreProbe.leavesWhenStopped(local, time: time, by: deadline) {
+        if let leaves = await DCSProbe.leavesWhenStopped(local, time: time, by: deadline) {
             findings.append(Self.consulFinding(leaves: leaves))
         }
-        switch await StoreProbe.clock(local, time: time, by: deadline) {
+        switch await DCSProbe.compareClocks(local, time: time, by: deadline) {
         case .difference(let difference): findings.append(Self.clockFinding(difference))
-        case .sameMachine, .unknown: break
+        case .sameHost, .unknown: break
         }
         return (findings + (await commandFindings(found)), manifest)
     }
@@ -65,59 +65,59 @@ extension Preflight {
         }
     }
 
-    static func rightsFindings(_ rights: StoreProbe.Rights) -> (findings: [Finding], manifest: String) {
+    static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (findings: [Finding], manifest: String) {
         switch rights {
         case .none: return ([], "")
-        case .unknown(let failure): return ([Finding("rights", .bad, "can't be asked for: \(failure)")], "")
+        case .unknown(let failure): return ([Finding("rights", .failure, "can't be asked for: \(failure)")], "")
         case .known(let missing, let all, let account):
             let who = "\(account.namespace)/\(account.name)"
-            if missing.isEmpty { return ([.good("rights", "all \(all.count) that \(who) needs")], "") }
-            let needed = missing.filter { $0.need == .always }.map(\.words)
+            if missing.isEmpty { return ([.ok("rights", "all \(all.count) that \(who) needs")], "") }
+            let needed = missing.filter { $0.necessity == .always }.map(\.displayText)
             var findings: [Finding] = []
             if !needed.isEmpty {
                 findings.append(
-                    Finding("rights", .bad, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
+                    Finding("rights", .failure, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
             }
             for right in missing {
-                guard case .optional(let purpose) = right.need else { continue }
+                guard case .optional(let purpose) = right.necessity else { continue }
                 findings.append(
                     Finding(
-                        "rights", .doubtful, "\(who) may not \(right.words)", remedy: "only needed for \(purpose)"))
+                        "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)"))
             }
             // Emit the complete Role for each namespace with a missing permission, because applying a partial one would
             // remove the other permissions.
             let namespaces = Set(missing.map(\.namespace))
             let granted = all.filter { namespaces.contains($0.namespace) }
-            return (findings, KubernetesRight.manifest(granting: granted, to: account))
+            return (findings, KubernetesPermission.manifest(granting: granted, to: account))
         }
     }
 
     /// When a Consul agent leaves its cluster, Consul invalidates the sessions that were created through it.
     static func consulFinding(leaves: Bool) -> Finding {
         let name = "Consul's agent"
-        guard leaves else { return .good(name, "keeps its sessions when it is stopped") }
+        guard leaves else { return .ok(name, "keeps its sessions when it is stopped") }
         return Finding(
-            name, .doubtful,
+            name, .warning,
             "leaves when it is stopped, and takes the leader key with it: a restart of Consul beside the primary is a"
                 + " failover, with two primaries for a moment",
             remedy: "set leave_on_terminate = false in the agent's configuration")
     }
 
-    private func timings(
-        _ store: any ConfigurationStore, by deadline: Moment
-    ) async throws(StoreFailure) -> (times: [Duration], cluster: Cluster) {
+    private func measureReads(
+        _ dcs: any DCSClient, by deadline: Moment
+    ) async throws(DCSError) -> (times: [Duration], cluster: Cluster) {
         // The first read includes connecting, so it is not counted.
-        var cluster = try await store.readCluster(by: deadline)
+        var cluster = try await dcs.readCluster(by: deadline)
         var times: [Duration] = []
-        for _ in 0..<Self.reads where time.now < deadline {
+        for _ in 0..<Self.timedReadCount where time.now < deadline {
             let start = time.now
-            cluster = try await store.readCluster(by: deadline)
+            cluster = try await dcs.readCluster(by: deadline)
             times.append(time.now - start)
         }
         return (times, cluster)
     }
 
-    private static func words(_ cluster: Cluster) -> String {
+    private static func summary(_ cluster: Cluster) -> String {
         if cluster.members.isEmpty, cluster.initialize == .absent {
             return "answers, knows nothing of this cluster yet"
         }
@@ -127,68 +127,68 @@ extension Preflight {
 
     /// Every HA cycle needs a response within `retry_timeout`, and a primary that receives none is demoted within
     /// `ttl`.
-    static func speedFinding(_ times: [Duration], settings: ClusterSettings) -> Finding {
+    static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> Finding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
-            return Finding("store's speed", .doubtful, "there was no time to measure")
+            return Finding("store's speed", .warning, "there was no time to measure")
         }
         let median = sorted[sorted.count / 2]
-        let saw =
-            "median \(median.words), longest \(worst.words) of \(times.count) reads; retry_timeout "
-            + "\(settings.retryTimeout.words), loop_wait \(settings.loopWait.words)"
+        let detail =
+            "median \(median.preciseDescription), longest \(worst.preciseDescription) of \(times.count) reads; retry_timeout "
+            + "\(settings.retryTimeout.preciseDescription), loop_wait \(settings.loopWait.preciseDescription)"
         if worst >= settings.retryTimeout {
             return Finding(
-                "store's speed", .bad, saw, remedy: "a primary would be demoted: make it faster, or raise ttl")
+                "store's speed", .failure, detail, remedy: "a primary would be demoted: make it faster, or raise ttl")
         }
         if worst * 4 >= settings.retryTimeout || median * 10 >= settings.loopWait {
-            return Finding("store's speed", .doubtful, saw, remedy: "slow disks under the store are the usual reason")
+            return Finding("store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
         }
-        return .good("store's speed", saw)
+        return .ok("store's speed", detail)
     }
 
     /// Leases do not depend on synchronized clocks, but certificates, tokens and schedules do.
     static func clockFinding(_ difference: Duration) -> Finding {
         let distance = difference < .zero ? .zero - difference : difference
-        let saw = "ours is \(distance.words) \(difference < .zero ? "behind" : "ahead of") the store's"
+        let detail = "ours is \(distance.preciseDescription) \(difference < .zero ? "behind" : "ahead of") the store's"
         // The DCS reports its time in whole seconds.
-        if distance <= .seconds(2) { return .good("clock", "agrees with the store's") }
+        if distance <= .seconds(2) { return .ok("clock", "agrees with the store's") }
         let remedy =
             "let something like chrony set it: certificates and tokens are refused, schedules come at wrong times"
-        return Finding("clock", distance > .seconds(60) ? .bad : .doubtful, saw, remedy: remedy)
+        return Finding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
     }
 
     /// Checks whether the cluster exists at another location, before a member bootstraps or takes over one that appears
     /// empty. Returns nil if there is no conflict.
-    private func homeFinding() async -> Finding? {
+    private func clusterLocationFinding() async -> Finding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
-        let places = OtherPlaces(local, time: time)
-        let home = ClusterHome.find(directory, await places.look(), me: local.name)
-        guard let text = home.text(directory, here: places.here) else { return nil }
-        if case .moved = home { return Finding("cluster's place", .doubtful, text) }
-        return Finding("cluster's place", .bad, text)
+        let places = OtherLocationScanner(local, time: time)
+        let home = ClusterLocation.find(directory, await places.scan(), me: local.name)
+        guard let text = home.text(directory, here: places.configuredLocation) else { return nil }
+        if case .moved = home { return Finding("cluster's place", .warning, text) }
+        return Finding("cluster's place", .failure, text)
     }
 
     /// Compares the system identifiers, because a member must never become the leader with another cluster's data.
-    private func systemFinding(_ cluster: Cluster) async -> Finding {
+    private func systemIdentifierFinding(_ cluster: Cluster) async -> Finding {
         let ours = (try? await controlDataReader.read(by: time.now + .seconds(5)))?.systemIdentifier
-        return Self.systemFinding(ours: ours, cluster.initialize, scope: local.scope)
+        return Self.systemIdentifierFinding(ours: ours, cluster.initialize, scope: local.scope)
     }
 
-    static func systemFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String) -> Finding {
+    static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String) -> Finding {
         let name = "cluster's identity"
         switch stored {
         case .absent:
-            guard let ours else { return .good(name, "not made yet") }
-            return .good(name, "not in the store yet; our data are of system \(ours)")
-        case .inProgress: return .good(name, "somebody is making the cluster")
+            guard let ours else { return .ok(name, "not made yet") }
+            return .ok(name, "not in the store yet; our data are of system \(ours)")
+        case .inProgress: return .ok(name, "somebody is making the cluster")
         case .invalid(let text):
             return Finding(
-                name, .bad, "the store's initialize key is no system identifier: \(text)",
+                name, .failure, "the store's initialize key is no system identifier: \(text)",
                 remedy: "if the cluster is to be made anew: patronictl remove \(scope)")
         case .done(let theirs):
-            guard let ours, ours != theirs else { return .good(name, "system \(theirs)") }
+            guard let ours, ours != theirs else { return .ok(name, "system \(theirs)") }
             return Finding(
-                name, .bad, "our data are of system \(ours), the cluster's of \(theirs)",
+                name, .failure, "our data are of system \(ours), the cluster's of \(theirs)",
                 remedy: "another cluster's data directory, or another cluster's scope: check scope and data_dir")
         }
     }

@@ -10,57 +10,57 @@ import PatroniSupport
 
 /// The checks are read-only. They modify no file, key or Kubernetes object.
 struct Preflight: Sendable {
-    let configuration: ConfigurationKeeper
+    let configuration: LayeredConfiguration
     /// The total timeout for the DCS checks.
-    let patience: Duration
+    let timeout: Duration
     let time = SystemTime()
 
     var local: AgentConfiguration { configuration.local }
     var postgres: PostgresSettings { local.postgres }
     var programs: PostgresPrograms {
-        PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.programNames)
+        PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames)
     }
     var controlDataReader: ControlDataReader {
         ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
     }
 
     func run() async -> PreflightReport {
-        async let store = storeFindings()
+        async let dcs = dcsFindings()
         let version = await programs.majorVersion(by: time.now + .seconds(10))
         let search = await Postmaster.find(
             dataDirectory: postgres.dataDirectory, programs: programs, by: time.now + .seconds(2), time: time)
         let server: Postmaster? = if case .found(let postmaster) = search { postmaster } else { nil }
         var findings = [configurationFinding, accessFinding, userFinding]
-        findings.append(programFinding(version))
+        findings.append(binariesFinding(version))
         findings += await offPool { directoryFindings(version) }
         findings += [await controlDataFinding()].compactMap { $0 }
-        findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + placeFindings }
+        findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings }
         findings.append(await postgresPortFinding(server))
         findings += [await connectionFinding(isRunning: server != nil)].compactMap { $0 }
         findings += await ownershipFindings()
         findings.append(await restPortFinding())
         findings += await offPool { certificateFindings }
         findings.append(await offPool { guardFinding(search) })
-        let (ofStore, manifest) = await store
-        return PreflightReport(findings: findings + ofStore + (await etcdFindings()), manifest: manifest)
+        let (ofDCS, manifest) = await dcs
+        return PreflightReport(findings: findings + ofDCS + (await etcdFindings()), manifest: manifest)
     }
 
     /// The status that patroni-care reports for the etcd that `patroni init` has set up. It is never a failure, because
     /// the DCS findings determine whether the member can start.
     private func etcdFindings() async -> [Finding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
-        return (report.summary.isEmpty ? [] : [.good("etcd", report.summary)])
-            + report.troubles.map { Finding("etcd", .doubtful, $0) }
+        return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])
+            + report.problems.map { Finding("etcd", .warning, $0) }
     }
 
     private var configurationFinding: Finding {
         let warnings = configuration.warnings
-        if warnings.isEmpty { return .good("configuration", "cluster \(local.scope), member \(local.name)") }
-        return Finding("configuration", .doubtful, warnings.joined(separator: "; "))
+        if warnings.isEmpty { return .ok("configuration", "cluster \(local.scope), member \(local.name)") }
+        return Finding("configuration", .warning, warnings.joined(separator: "; "))
     }
 
     private var accessFinding: Finding {
-        guard let openness = configuration.openness else { return .good("REST API's access", "not open to everybody") }
-        return Finding("REST API's access", .doubtful, openness)
+        guard let openness = configuration.unprotectedAPIWarning else { return .ok("REST API's access", "not open to everybody") }
+        return Finding("REST API's access", .warning, openness)
     }
 }

@@ -28,17 +28,17 @@ struct PreflightCommand: AsyncParsableCommand {
         LogSystem.bootstrap(LogSettings().options)
         let report = await report()
         Output.write(json ? report.json.text(.spaced) + "\n" : report.text, to: 1)
-        if report.status != 0 { throw ExitCode(report.status) }
+        if report.exitStatus != 0 { throw ExitCode(report.exitStatus) }
     }
 
     private func report() async -> PreflightReport {
-        let configuration: ConfigurationKeeper
+        let configuration: LayeredConfiguration
         do throws(ConfigurationError) {
-            let loader = ConfigurationLoader.taking(path: configfile)
-            configuration = try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here)
+            let loader = ConfigurationLoader.capturingEnvironment(path: configfile)
+            configuration = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         } catch {
-            return PreflightReport(findings: [Finding("configuration", .bad, "\(error)")])
+            return PreflightReport(findings: [Finding("configuration", .failure, "\(error)")])
         }
-        return await Preflight(configuration: configuration, patience: .seconds(Int64(max(1, timeout)))).run()
+        return await Preflight(configuration: configuration, timeout: .seconds(Int64(max(1, timeout)))).run()
     }
 }

@@ -8,10 +8,10 @@ import SystemPackage
 extension AgentInstance {
     /// The host name is part of the origin because containers share the boot ID of their host.
     init(dataDirectory: FilePath, at start: WallTime) {
-        let path = FileReading.placeOf(dataDirectory)
-        let origin = [RealHost.boot ?? "", Machine.hostName, path.string].joined(separator: "\n")
+        let path = FileReading.resolvedPath(dataDirectory)
+        let origin = [SystemHost.bootID ?? "", SystemInfo.hostName, path.string].joined(separator: "\n")
         // Use FNV-1a, because the hash must be the same in every process and `Hasher` is seeded randomly.
         let hash = origin.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x0100_0000_01B3 }
-        self.init(id: String(Machine.randomNumber, radix: 16), origin: String(hash, radix: 16), since: start)
+        self.init(id: String(SystemInfo.randomNumber, radix: 16), origin: String(hash, radix: 16), since: start)
     }
 }

@@ -13,121 +13,121 @@ import PatroniSupport
 
 /// While the location of the cluster's keys is uncertain, the DCS appears unavailable to the agent. The agent therefore
 /// does not bootstrap, promote or become the leader, and replicas keep serving reads.
-actor HomeSeekingStore: ConfigurationStore {
+actor ClusterPathGuard: DCSClient {
     /// Inspects the data directory and the other possible locations of the cluster's keys.
-    typealias Search = @Sendable () async -> (directory: DataDirectory, places: [OtherPlace])
+    typealias Search = @Sendable () async -> (directory: DataDirectory, places: [AlternateLocation])
 
     /// The minimum intervals between two searches and between two identical log messages.
-    private static let pauses: (asking: Duration, telling: Duration) = (.seconds(5), .seconds(60))
+    private static let intervals: (asking: Duration, telling: Duration) = (.seconds(5), .seconds(60))
 
-    private nonisolated let inner: any ConfigurationStore
-    private let here: String
-    private let me: MemberName
+    private nonisolated let inner: any DCSClient
+    private let configuredLocation: String
+    private let memberName: MemberName
     private let search: Search
     private let time: any TimeSource
     private let logger: Logger
-    private var isHome = false
-    private var answer: PendingAnswer<(home: ClusterHome, text: String?)>?
-    private var askedAt: Moment?
+    private var isLocationVerified = false
+    private var searchResult: PendingValue<(home: ClusterLocation, text: String?)>?
+    private var searchedAt: Moment?
     private var isSearching = false
-    private var told: (text: String, at: Moment)?
+    private var lastLogged: (text: String, at: Moment)?
 
     /// `here` is the configured location, for use in messages.
     init(
-        _ inner: any ConfigurationStore, here: String, me: MemberName, time: any TimeSource, logger: Logger,
+        _ inner: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource, logger: Logger,
         search: @escaping Search
     ) {
         self.inner = inner
-        self.here = here
-        self.me = me
+        self.configuredLocation = configuredLocation
+        self.memberName = memberName
         self.time = time
         self.logger = logger
         self.search = search
     }
 
-    init(_ inner: any ConfigurationStore, of member: AgentConfiguration, time: any TimeSource, logger: Logger) {
-        let places = OtherPlaces(member, time: time)
+    init(_ inner: any DCSClient, of member: AgentConfiguration, time: any TimeSource, logger: Logger) {
+        let places = OtherLocationScanner(member, time: time)
         let programs = PostgresPrograms(
-            binDirectory: member.postgres.binDirectory, programNames: member.postgres.programNames)
+            binDirectory: member.postgres.binDirectory, programNames: member.postgres.binaryNames)
         let reader = ControlDataReader(
             dataDirectory: member.postgres.dataDirectory, programs: programs, time: time)
-        self.init(inner, here: places.here, me: member.name, time: time, logger: logger) {
-            (await reader.inspect(by: time.now + .seconds(5)), await places.look())
+        self.init(inner, configuredLocation: places.configuredLocation, memberName: member.name, time: time, logger: logger) {
+            (await reader.inspect(by: time.now + .seconds(5)), await places.scan())
         }
     }
 
     // MARK: Reading
 
-    func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+    func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         let cluster = try await inner.readCluster(by: deadline)
-        if isHome || !ClusterHome.isInQuestion(cluster) { return cluster }
+        if isLocationVerified || !ClusterLocation.needsCheck(cluster) { return cluster }
         // The cache might lack keys that other members have written.
         return try await readNewest(by: deadline)
     }
 
-    func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
         let cluster = try await inner.readNewest(by: deadline)
-        if isHome { return cluster }
-        if ClusterHome.isInQuestion(cluster) { try await findHome(by: deadline) }
-        isHome = true
+        if isLocationVerified { return cluster }
+        if ClusterLocation.needsCheck(cluster) { try await verifyLocation(by: deadline) }
+        isLocationVerified = true
         return cluster
     }
 
-    private func findHome(by deadline: Moment) async throws(StoreFailure) {
-        let answer = ask()
+    private func verifyLocation(by deadline: Moment) async throws(DCSError) {
+        let answer = currentSearch()
         guard let (home, text) = await answer.value(by: deadline, time: time) else {
-            throw StoreFailure(.unavailable, "there is no cluster in \(here), and other places are asked for it")
+            throw DCSError(.unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
         }
         guard let text else { return }
-        tell(text, home)
+        logResult(text, home)
         switch home {
         case .here, .moved: return
-        case .elsewhere, .unknown: throw StoreFailure(.unavailable, text)
+        case .elsewhere, .unknown: throw DCSError(.unavailable, text)
         }
     }
 
     /// Returns the running or recently finished search, or starts a new one.
-    private func ask() -> PendingAnswer<(home: ClusterHome, text: String?)> {
-        let isFresh = askedAt.map { time.now - $0 < Self.pauses.asking } ?? false
-        if let answer, isSearching || isFresh { return answer }
-        let answer = PendingAnswer<(home: ClusterHome, text: String?)>()
-        (self.answer, isSearching) = (answer, true)
+    private func currentSearch() -> PendingValue<(home: ClusterLocation, text: String?)> {
+        let isFresh = searchedAt.map { time.now - $0 < Self.intervals.asking } ?? false
+        if let searchResult, isSearching || isFresh { return searchResult }
+        let answer = PendingValue<(home: ClusterLocation, text: String?)>()
+        (self.searchResult, isSearching) = (answer, true)
         Task {
             let (directory, places) = await search()
-            let home = ClusterHome.find(directory, places, me: me)
-            (isSearching, askedAt) = (false, time.now)
-            answer.give((home, home.text(directory, here: here)))
+            let home = ClusterLocation.find(directory, places, me: memberName)
+            (isSearching, searchedAt) = (false, time.now)
+            answer.resolve((home, home.text(directory, here: configuredLocation)))
         }
         return answer
     }
 
-    private func tell(_ text: String, _ home: ClusterHome) {
-        if let told, told.text == text, time.now - told.at < Self.pauses.telling { return }
-        told = (text, time.now)
+    private func logResult(_ text: String, _ home: ClusterLocation) {
+        if let lastLogged, lastLogged.text == text, time.now - lastLogged.at < Self.intervals.telling { return }
+        lastLogged = (text, time.now)
         if case .moved = home { logger.warning("\(text)") } else { logger.critical("\(text)") }
     }
 
     // MARK: Forwarded operations
 
     nonisolated var kind: String { inner.kind }
-    nonisolated var abilities: StoreAbilities { inner.abilities }
-    nonisolated var changes: AsyncStream<StoreChange> { inner.changes }
+    nonisolated var capabilities: DCSCapabilities { inner.capabilities }
+    nonisolated var changes: AsyncStream<DCSChange> { inner.changes }
 
-    nonisolated func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
+    nonisolated func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         await inner.acquireLeader(by: deadline)
     }
     nonisolated func renewLeader(
         reporting status: ClusterStatus?, by deadline: Moment
-    ) async -> LeaderKeyAnswer { await inner.renewLeader(reporting: status, by: deadline) }
+    ) async -> LeaderLockResponse { await inner.renewLeader(reporting: status, by: deadline) }
     nonisolated func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         await inner.releaseLeader(position: position, by: deadline)
     }
     nonisolated func takeOver(
         _ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer { await inner.takeOver(sync, ifVersion: ifVersion, by: deadline) }
-    nonisolated func succeed(
-        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer { await inner.succeed(leader, writing: successors, ifVersion: ifVersion, by: deadline) }
+    ) async -> LeaderLockResponse { await inner.takeOver(sync, ifVersion: ifVersion, by: deadline) }
+    nonisolated func takeOver(
+        from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderLockResponse { await inner.takeOver(from: leader, writing: successors, ifVersion: ifVersion, by: deadline) }
     nonisolated func writeSuccessors(
         _ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome { await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline) }
@@ -176,6 +176,6 @@ actor HomeSeekingStore: ConfigurationStore {
     nonisolated func deleteCluster(by deadline: Moment) async -> WriteOutcome {
         await inner.deleteCluster(by: deadline)
     }
-    nonisolated func use(_ timings: StoreTimings) async { await inner.use(timings) }
+    nonisolated func apply(_ timings: DCSTimings) async { await inner.apply(timings) }
     nonisolated func close() async { await inner.close() }
 }

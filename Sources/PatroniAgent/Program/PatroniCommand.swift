@@ -17,7 +17,7 @@ package struct PatroniCommand: AsyncParsableCommand {
             decides the same; see patroni replay --help.
             patroni preflight CONFIG checks what a member needs before it starts; see patroni preflight --help.
             """,
-        version: "patroni \(PatroniVersion.text) (\(ProgramVersion.own))")
+        version: "patroni \(PatroniVersion.text) (\(ProgramVersion.current))")
 
     @Argument(
         help:
@@ -64,20 +64,20 @@ package struct PatroniCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        if generateSampleConfig || generateConfig { return try await draft() }
-        let configuration: ConfigurationKeeper
+        if generateSampleConfig || generateConfig { return try await generateConfiguration() }
+        let configuration: LayeredConfiguration
         do {
-            let loader = ConfigurationLoader.taking(path: configfile)
+            let loader = ConfigurationLoader.capturingEnvironment(path: configfile)
             let loaded = try loader.load()
             if validateConfig { return try await check(loaded, loader) }
             do {
-                configuration = try ConfigurationKeeper(loader: loader, loaded: loaded, at: .here)
+                configuration = try LayeredConfiguration(loader: loader, loaded: loaded, at: .current)
             } catch {
-                Self.nameCauses(loaded)
+                Self.printWarnings(loaded)
                 throw error
             }
         } catch let error as ConfigurationError {
-            Output.complain("patroni: \(error)")
+            Output.printError("patroni: \(error)")
             throw ExitCode(1)
         }
         let status = await PatroniProgram(configuration).run()
@@ -86,31 +86,31 @@ package struct PatroniCommand: AsyncParsableCommand {
 
     /// Reports the errors that Patroni also reports, and then those that would prevent this agent from starting.
     private func check(_ loaded: LocalConfiguration, _ loader: ConfigurationLoader) async throws {
-        let complaints = await ConfigurationCheck(ignoresListenPorts: ignoreListenPort).complaints(about: loaded.values)
-        for complaint in complaints { Output.complain(complaint) }
-        if !complaints.isEmpty {
-            Self.nameCauses(loaded)
+        let errors = await ConfigurationCheck(ignoresListenPorts: ignoreListenPort).errors(in: loaded.values)
+        for message in errors { Output.printError(message) }
+        if !errors.isEmpty {
+            Self.printWarnings(loaded)
             throw ExitCode(1)
         }
-        for warning in try ConfigurationKeeper(loader: loader, loaded: loaded, at: .here).warnings {
-            Output.complain("warning: \(warning)")
+        for warning in try LayeredConfiguration(loader: loader, loaded: loaded, at: .current).warnings {
+            Output.printError("warning: \(warning)")
         }
         if printsConfiguration { Output.write(YAML.text(.object(loaded.values)), to: STDOUT_FILENO) }
     }
 
     /// Prints the warnings for a rejected configuration, because the cause might be a quote or an invisible character
     /// that the error does not mention.
-    private static func nameCauses(_ loaded: LocalConfiguration) {
-        for warning in loaded.warnings + Hindrances.inFile(loaded.values) { Output.complain("warning: \(warning)") }
+    private static func printWarnings(_ loaded: LocalConfiguration) {
+        for warning in loaded.warnings + ConfigurationWarnings.inFile(loaded.values) { Output.printError("warning: \(warning)") }
     }
 
-    private func draft() async throws {
+    private func generateConfiguration() async throws {
         do {
-            let environment = try ConfigurationLoader.taking(path: nil).load(allowsNothing: true).values
+            let environment = try ConfigurationLoader.capturingEnvironment(path: nil).load(allowsEmpty: true).values
             try await DraftCommand(environment: environment).run(
-                from: generateConfig ? .server(dsn) : .nothing, to: configfile.map { FilePath($0) })
+                from: generateConfig ? .server(dsn) : .sample, to: configfile.map { FilePath($0) })
         } catch {
-            Output.complain("patroni: \(error)")
+            Output.printError("patroni: \(error)")
             throw ExitCode(1)
         }
     }
@@ -122,7 +122,7 @@ package struct PatroniCommand: AsyncParsableCommand {
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            Output.complain(fullMessage(for: error))
+            Output.printError(fullMessage(for: error))
             exit(withError: ExitCode(2))
         }
     }
@@ -137,7 +137,7 @@ package struct PatroniCommand: AsyncParsableCommand {
 
     private static func begin() async {
         // As PID 1 of a container, the process has to reap children and forward signals (HA-002).
-        if Machine.processID == 1 { exit(withError: ExitCode(await FirstProcess().run())) }
+        if SystemInfo.processID == 1 { exit(withError: ExitCode(await ContainerInit().run())) }
         // These are not subcommands, because any other first argument is the name of a configuration file, as in
         // Patroni.
         switch CommandLine.arguments.dropFirst().first {

@@ -15,17 +15,17 @@ import PatroniSupport
 
 /// Creates the agent's components in dependency order (HA-001, HA-011).
 struct PatroniProgram: Sendable {
-    private let configuration: ConfigurationKeeper
+    private let configuration: LayeredConfiguration
     private let time = SystemTime()
     private let log: Logger
-    private let reports: ServiceReports?
+    private let reports: ServiceStatusReporter?
 
     /// Sets up logging first, because a logger created earlier would keep the default format.
-    init(_ configuration: ConfigurationKeeper) {
+    init(_ configuration: LayeredConfiguration) {
         self.configuration = configuration
         LogSystem.bootstrap(configuration.local.log.options)
         log = Logger(label: "patroni")
-        reports = ServiceReports(ServiceManager(), time: time)
+        reports = ServiceStatusReporter(ServiceManager(), time: time)
     }
 
     private var local: AgentConfiguration { configuration.local }
@@ -33,8 +33,8 @@ struct PatroniProgram: Sendable {
     /// Returns the process's exit status.
     func run() async -> Int32 {
         for warning in configuration.warnings { log.warning("\(warning)") }
-        if let openness = configuration.openness { log.warning("\(openness)") }
-        if Machine.isSuperuser {
+        if let openness = configuration.unprotectedAPIWarning { log.warning("\(openness)") }
+        if SystemInfo.isSuperuser {
             log.critical("PostgreSQL refuses to run as root: start patroni as the user that owns the data directory")
             return 1
         }
@@ -48,26 +48,26 @@ struct PatroniProgram: Sendable {
 
     private func runAgent() async throws(StartFailure) -> Int32 {
         let version = await offPool { [local] in DataDirectoryVersion.read(local.postgres.dataDirectory) }
-        if let obstacle = version.flatMap(OldestVersion.obstacle) { throw StartFailure(obstacle) }
+        if let obstacle = version.flatMap(OldestVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
         let guards = await LeaseGuards(local, configuration.cluster, time: time)
-        if let obstacle = await guards.obstacleToStart { throw StartFailure(obstacle) }
+        if let obstacle = await guards.startupError { throw StartFailure(obstacle) }
         var ports = try await makePorts(guards)
         let recorder = await offPool { [settings = local.flightRecord] in
             FlightRecorder(settings, logger: Logger(label: "patroni.flight"))
         }
         ports.recorder = recorder
         ports.notifier = NoticeSender(
-            local.notifications, scope: local.scope, me: local.name, time: time,
+            local.notifications, scope: local.scope, memberName: local.name, time: time,
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(ports: ports, configuration: configuration)
-        let listening = Task { await Self.obey(signals, agent) }
+        let signalHandling = Task { await Self.handleSignals(signals, agent) }
         let certificates = Task { await warnOfCertificates(agent) }
         let access = Task { await warnOfLockout(agent) }
-        let accompanying = Task { await reports?.accompany(agent) }
+        let serviceReporting = Task { await reports?.reportPeriodically(for: agent) }
         defer {
-            accompanying.cancel()
-            listening.cancel()
+            serviceReporting.cancel()
+            signalHandling.cancel()
             certificates.cancel()
             access.cancel()
         }
@@ -93,31 +93,31 @@ struct PatroniProgram: Sendable {
     /// Closes the components with timeouts, so that an unresponsive DCS or a hanging callback cannot block the
     /// shutdown.
     private func close(_ ports: AgentPorts) async {
-        _ = await abandoning(by: time.now + Self.storeLimit) {
+        _ = await withDeadline(time.now + Self.dcsCloseTimeout) {
             await ports.dcs.close()
             await ports.citus?.groups.close()
         }
-        let isDone = await abandoning(by: time.now + Self.callbackLimit) { await ports.callbacks.drain() } != nil
+        let isDone = await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.drain() } != nil
         if !isDone { log.warning("a callback still runs: the agent ends without it, and it goes on alone") }
     }
 
-    private static let storeLimit: Duration = .seconds(5)
+    private static let dcsCloseTimeout: Duration = .seconds(5)
     /// Terminating the previous callback can take ten seconds, and on_stop does not start until then.
-    private static let callbackLimit: Duration = .seconds(20)
+    private static let callbackDrainTimeout: Duration = .seconds(20)
 
     /// Logs certificate problems daily for as long as they persist, and within an hour of a change.
     private func warnOfCertificates(_ agent: Agent) async {
-        let store = await agent.localConfiguration.store
-        if let warning = await offPool({ NamedCertificate.warning(store) }) { log.warning("\(warning)") }
-        var told: (problems: [CertificateProblem], at: Moment)?
+        let dcs = await agent.localConfiguration.dcs
+        if let warning = await offPool({ EtcdCommonNameCheck.warning(dcs) }) { log.warning("\(warning)") }
+        var lastLogged: (problems: [CertificateProblem], at: Moment)?
         while !Task.isCancelled {
             let local = await agent.localConfiguration
             let problems = await offPool { [now = time.wallTime] in CertificateProblem.find(in: local, at: now) }
-            if told?.problems != problems || told.map({ time.now - $0.at >= .seconds(86400) }) ?? true {
+            if lastLogged?.problems != problems || lastLogged.map({ time.now - $0.at >= .seconds(86400) }) ?? true {
                 for problem in problems {
-                    log.log(level: problem.isOver ? .error : .warning, "\(problem): renew it, then reload patroni")
+                    log.log(level: problem.isInvalid ? .error : .warning, "\(problem): renew it, then reload patroni")
                 }
-                told = (problems, time.now)
+                lastLogged = (problems, time.now)
             }
             await time.sleep(until: time.now + .seconds(3600))
         }
@@ -137,15 +137,15 @@ struct PatroniProgram: Sendable {
     }
 
     private func makePorts(_ guards: LeaseGuards) async throws(StartFailure) -> AgentPorts {
-        let store: any ConfigurationStore
-        do throws(StoreFailure) {
-            store = try StoreFactory.make(
+        let dcs: any DCSClient
+        do throws(DCSError) {
+            dcs = try DCSFactory.make(
                 configuration: local, isControl: false, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         var first = StatusSnapshot(
             name: local.name, scope: local.scope, version: PatroniVersion.text, serverSeen: time.now,
-            settings: configuration.cluster, nextTurn: time.now + configuration.cluster.loopWait)
-        first.program = .own
+            settings: configuration.cluster, nextCycle: time.now + configuration.cluster.loopWait)
+        first.program = .current
         let status = StatusHolder(first)
         let members: MemberClient
         do throws(HTTPFailure) {
@@ -159,24 +159,24 @@ struct PatroniProgram: Sendable {
                 guards: guards))
         let citus = try citusPart(database)
         var ports = AgentPorts(
-            time: time, dcs: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
+            time: time, dcs: ClusterPathGuard(dcs, of: local, time: time, logger: Logger(label: "patroni.dcs")),
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
-            host: RealHost(
-                reports: reports, access: .init(store: store, groups: citus?.groups, members: members)))
+            host: SystemHost(
+                reports: reports, clients: .init(dcs: dcs, groups: citus?.groups, members: members)))
         ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
         ports.citus = citus
         ports.leaseGuard = guards
         return ports
     }
 
-    private func citusPart(_ server: LocalDatabase) throws(StartFailure) -> CitusPart? {
+    private func citusPart(_ server: LocalDatabase) throws(StartFailure) -> CitusDependencies? {
         guard let citus = local.citus else { return nil }
-        let groups: any GroupStore
-        do throws(StoreFailure) {
-            groups = try StoreFactory.groups(configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
+        let groups: any CitusGroupReader
+        do throws(DCSError) {
+            groups = try DCSFactory.groups(configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
-        return CitusPart(
+        return CitusDependencies(
             group: citus.group, groups: groups,
             nodes: citus.isCoordinator
                 ? server.citusNodes(in: citus.database, logger: Logger(label: "patroni.citus")) : nil)
@@ -189,7 +189,7 @@ struct PatroniProgram: Sendable {
     }
 
     /// Reloads the configuration on SIGHUP. Any other signal shuts the agent down, once (HA-003 to HA-005).
-    private static func obey(_ signals: AsyncStream<ProcessSignal>, _ agent: Agent) async {
+    private static func handleSignals(_ signals: AsyncStream<ProcessSignal>, _ agent: Agent) async {
         for await signal in signals {
             if signal == .hangUp { await agent.requestReload() } else { await agent.requestShutdown() }
         }

@@ -7,26 +7,26 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-extension RealHost {
+extension SystemHost {
     private static func leaseFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.lease") }
 
-    private static let knownBoot = Mutex<String?>(nil)
+    private static let cachedBootID = Mutex<String?>(nil)
 
     /// The boot ID of the host. A lease file from before a reboot is ignored.
-    static var boot: String? {
-        knownBoot.withLock { known in
+    static var bootID: String? {
+        cachedBootID.withLock { known in
             known = known ?? (try? FileReading.text("/proc/sys/kernel/random/boot_id"))?.filter { $0 != "\n" }
             return known
         }
     }
 
-    func keep(
-        _ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource
+    func save(
+        _ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> Bool {
         let path = Self.leaseFile(directory)
         let isKept = await offPool(by: deadline, time: time) { () -> Bool in
             do throws(FileError) {
-                guard let note, let boot = Self.boot else {
+                guard let note, let boot = Self.bootID else {
                     try DurableFile.remove(path)
                     return note == nil
                 }
@@ -38,10 +38,10 @@ extension RealHost {
         return isKept ?? false
     }
 
-    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote? {
-        let found = await offPool(by: SystemTime().now + .seconds(1)) { () -> LeaseNote? in
-            guard let boot = Self.boot, let text = try? FileReading.text(Self.leaseFile(directory)) else { return nil }
-            return LeaseNote(text, of: member, boot: boot)
+    func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
+        let found = await offPool(by: SystemTime().now + .seconds(1)) { () -> PersistedLease? in
+            guard let boot = Self.bootID, let text = try? FileReading.text(Self.leaseFile(directory)) else { return nil }
+            return PersistedLease(text, of: member, boot: boot)
         }
         return found ?? nil
     }

@@ -14,14 +14,14 @@ import PatroniSupport
 import SystemPackage
 
 /// The production implementation of `AgentHost`. The simulator has its own.
-struct RealHost: AgentHost {
-    private(set) var reports: ServiceReports?
-    private(set) var access: Access?
+struct SystemHost: AgentHost {
+    private(set) var reports: ServiceStatusReporter?
+    private(set) var clients: AuthenticatedClients?
 
     /// The clients that authenticate to the DCS or to other members.
-    struct Access: Sendable {
-        let store: any ConfigurationStore
-        let groups: (any GroupStore)?
+    struct AuthenticatedClients: Sendable {
+        let dcs: any DCSClient
+        let groups: (any CitusGroupReader)?
         let members: MemberClient
     }
 
@@ -43,26 +43,26 @@ struct RealHost: AgentHost {
         return result ?? "the disk doesn't answer"
     }
 
-    func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
         await write(copy.path, copy.text, by: deadline, time: time)
     }
 
     private static func sealFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.seal") }
 
-    func keep(
+    func save(
         _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> String? {
         await write(Self.sealFile(directory), seal.text(of: member), by: deadline, time: time)
     }
 
-    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
+    func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
         let text = await offPool(by: SystemTime().now + .seconds(1)) { try? FileReading.text(Self.sealFile(directory)) }
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
     private static func othersFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.others") }
 
-    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write(
             Self.othersFile(directory),
             "This server's cluster has had other members, who may come back and take over.\n",
@@ -70,25 +70,25 @@ struct RealHost: AgentHost {
     }
 
     /// If the disk does not respond, the cluster is assumed to have had other members.
-    func hasHadOthers(in directory: FilePath) async -> Bool {
+    func hasHadOtherMembers(in directory: FilePath) async -> Bool {
         await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.othersFile(directory)) } ?? true
     }
 
     func configureLog(_ options: LogOptions) { LogSystem.configure(options) }
     var logBacklog: LogBacklog { LogSystem.backlog }
 
-    func renewLogins(_ configuration: AgentConfiguration) {
-        guard let access else { return }
+    func updateCredentials(_ configuration: AgentConfiguration) {
+        guard let clients else { return }
         Task {
             let log = Logger(label: "patroni")
             let end = SystemTime().now + .seconds(10)
-            if let problem = await StoreFactory.renewLogin(of: access.store, configuration.store, by: end) {
+            if let problem = await DCSFactory.reloadCredentials(of: clients.dcs, configuration.dcs, by: end) {
                 log.error("the store's new login: \(problem)")
             }
-            if let groups = access.groups {
-                _ = await StoreFactory.renewLogin(of: groups, configuration.store, by: end)
+            if let groups = clients.groups {
+                _ = await DCSFactory.reloadCredentials(of: groups, configuration.dcs, by: end)
             }
-            do throws(HTTPFailure) { try await access.members.follow(configuration.control) } catch {
+            do throws(HTTPFailure) { try await clients.members.reload(configuration.control) } catch {
                 log.error("ctl keeps its old login: \(error)")
             }
         }

@@ -29,27 +29,27 @@ struct ReplayCommand: ParsableCommand {
         do throws(FileError) {
             bytes = try FileReading.bytes(FilePath(file), limit: 1 << 30)
         } catch {
-            Output.complain("patroni replay: \(error)")
+            Output.printError("patroni replay: \(error)")
             throw ExitCode(2)
         }
         let replay = Replay(bytes)
         if json {
             Output.write(replay.json.text(.spaced) + "\n", to: 1)
         } else {
-            replay.tell(quiet: quiet, zone: LocalTimeZone.offset) { Output.write($0, to: 1) }
+            replay.render(quiet: quiet, zone: LocalTimeZone.offset) { Output.write($0, to: 1) }
         }
-        if replay.status != 0 { throw ExitCode(replay.status) }
+        if replay.exitStatus != 0 { throw ExitCode(replay.exitStatus) }
     }
 }
 
 /// Parses a flight record line by line and replays it against the rules.
 struct Replay {
     /// The unreadable lines, with their one-based line numbers.
-    private(set) var damages: [(line: Int, problem: String)] = []
+    private(set) var parseErrors: [(line: Int, problem: String)] = []
     private(set) var differences: [(line: Int, text: String)] = []
-    private(set) var turns = 0
+    private(set) var cycles = 0
     private(set) var decisions = 0
-    private(set) var isTorn = false
+    private(set) var isTruncated = false
     private(set) var entries: [(line: Int, entry: FlightEntry)] = []
 
     init(_ bytes: [UInt8]) {
@@ -57,33 +57,33 @@ struct Replay {
         for (index, line) in lines.enumerated() where !line.isEmpty {
             let isLast = index == lines.count - 1
             do throws(RecordError) {
-                take(try FlightEntry(line: String(decoding: line, as: UTF8.self)), index + 1)
+                replayEntry(try FlightEntry(line: String(decoding: line, as: UTF8.self)), index + 1)
             } catch {
                 // A last line without a newline was interrupted while being written, which is not corruption.
-                if isLast { isTorn = true } else { damages.append((index + 1, error.description)) }
+                if isLast { isTruncated = true } else { parseErrors.append((index + 1, error.description)) }
             }
         }
-        if entries.isEmpty, damages.isEmpty, !isTorn { damages.append((1, "the file is empty")) }
-        if entries.isEmpty, isTorn { damages.append((1, "it is no flight record")) }
+        if entries.isEmpty, parseErrors.isEmpty, !isTruncated { parseErrors.append((1, "the file is empty")) }
+        if entries.isEmpty, isTruncated { parseErrors.append((1, "it is no flight record")) }
     }
 
-    var status: Int32 { differences.isEmpty ? damages.isEmpty ? 0 : 2 : 1 }
+    var exitStatus: Int32 { differences.isEmpty ? parseErrors.isEmpty ? 0 : 2 : 1 }
 
-    private mutating func take(_ entry: FlightEntry, _ line: Int) {
+    private mutating func replayEntry(_ entry: FlightEntry, _ line: Int) {
         entries.append((line, entry))
         switch entry.event {
-        case .turn(let turn):
-            turns += 1
-            decisions += turn.steps.count
-            if let found = turn.replay() {
+        case .cycle(let cycle):
+            cycles += 1
+            decisions += cycle.steps.count
+            if let found = cycle.replay() {
                 differences.append(
                     (
                         line,
-                        "step \(found.step) was decided by \(found.then.told(entry.member)), "
-                            + "and would be by \(found.now.told(entry.member)) now"
+                        "step \(found.step) was decided by \(found.recorded.summary(entry.member)), "
+                            + "and would be by \(found.replayed.summary(entry.member)) now"
                     ))
             }
-        case .letGo(let record):
+        case .shutdown(let record):
             decisions += record.steps.count
             if let step = record.replay() {
                 differences.append((line, "step \(step) of letting the leadership go would be another one now"))
@@ -93,16 +93,16 @@ struct Replay {
             if let step = record.replay() {
                 differences.append((line, "step \(step) of the promotion would be another one now"))
             }
-        case .started, .requested, .ended, .nobodyLeads, .fenced, .held, .released, .lost: break
+        case .started, .requested, .ended, .noLeader, .fenced, .suspended, .resumed, .lost: break
         }
     }
 
     var verdict: String {
-        var lines = damages.map { "line \($0.line): \($0.problem)\n" }
-        if isTorn { lines.append("the last line is torn: the agent ended while it wrote it\n") }
+        var lines = parseErrors.map { "line \($0.line): \($0.problem)\n" }
+        if isTruncated { lines.append("the last line is torn: the agent ended while it wrote it\n") }
         if let first = differences.first { lines.append("line \(first.line): \(first.text)\n") }
-        let summary = "\(turns) turns, \(decisions) decisions"
-        switch (differences.count, damages.count) {
+        let summary = "\(cycles) turns, \(decisions) decisions"
+        switch (differences.count, parseErrors.count) {
         case (0, 0): lines.append("\(summary): this version decides the same\n")
         case (0, let count): lines.append("\(summary): this version decides the same; \(count) lines can't be read\n")
         case (let count, _): lines.append("\(summary): this version decides \(count) turns otherwise\n")
@@ -110,23 +110,23 @@ struct Replay {
         return lines.joined()
     }
 
-    func tell(quiet: Bool, zone: (WallTime) -> Int, _ out: (String) -> Void) {
+    func render(quiet: Bool, zone: (WallTime) -> Int, _ out: (String) -> Void) {
         if !quiet {
-            var previous: TurnRecord?
+            var previous: CycleRecord?
             for (line, entry) in entries {
                 let day = entry.at.iso8601(offset: zone(entry.at)).prefix(10)
                 out("line \(line), \(day), \(entry.member)\n")
                 for told in entry.lines(after: previous) { out(told.text(zone: zone)) }
-                previous = entry.turn ?? previous
+                previous = entry.cycle ?? previous
             }
         }
         out(verdict)
     }
 
     var json: JSON {
-        var previous: TurnRecord?
+        var previous: CycleRecord?
         let told = entries.map { line, entry -> JSON in
-            defer { previous = entry.turn ?? previous }
+            defer { previous = entry.cycle ?? previous }
             return [
                 "line": .int(Int64(line)), "at": .string(entry.at.iso8601()), "member": .string(entry.member.text),
                 "steps": .array(entry.lines(after: previous).map { .object($0.json) }),
@@ -136,22 +136,22 @@ struct Replay {
             .array(found.map { ["line": .int(Int64($0.line)), "text": .string($0.text)] })
         }
         return [
-            "turns": .int(Int64(turns)), "decisions": .int(Int64(decisions)), "same": .bool(differences.isEmpty),
-            "differences": list(differences), "damages": list(damages.map { ($0.line, $0.problem) }),
-            "torn": .bool(isTorn), "entries": .array(told),
+            "turns": .int(Int64(cycles)), "decisions": .int(Int64(decisions)), "same": .bool(differences.isEmpty),
+            "differences": list(differences), "damages": list(parseErrors.map { ($0.line, $0.problem) }),
+            "torn": .bool(isTruncated), "entries": .array(told),
         ]
     }
 }
 
 extension Verdict {
-    fileprivate func told(_ me: MemberName) -> String {
+    fileprivate func summary(_ me: MemberName) -> String {
         let what =
             switch decision {
             case .ask(.statusOfPeers): "ask the others"
             case .ask: "ask for a fact"
-            case .act(let action, _): action.words
+            case .act(let action, _): action.text
             case .settled(let reason, let again):
-                "settled: \(reason.text(me))" + (again.map { ", again in \($0.words)" } ?? "")
+                "settled: \(reason.text(me))" + (again.map { ", again in \($0.preciseDescription)" } ?? "")
             case .halt(let reason), .withdraw(let reason): "end: \(reason.text(me))"
             }
         return "\(rule) (\(what))"

@@ -9,7 +9,7 @@ import Synchronization
 
 /// Reports each phase, extends the timeout during startup and shutdown, and sends watchdog notifications while the HA
 /// loop is running.
-final class ServiceReports: Sendable {
+final class ServiceStatusReporter: Sendable {
     private let manager: ServiceManager
     private let time: any TimeSource
     private let phase = Mutex(ServicePhase.starting)
@@ -22,7 +22,7 @@ final class ServiceReports: Sendable {
     }
 
     func enter(_ new: ServicePhase) {
-        let isNews = phase.withLock { phase in
+        let isAccepted = phase.withLock { phase in
             switch (phase, new) {
             // No phase follows `stopping`, and an agent that is still starting does not report a reload.
             case (.stopping, _), (.starting, .reloading): return false
@@ -31,34 +31,34 @@ final class ServiceReports: Sendable {
                 return true
             }
         }
-        guard isNews else { return }
+        guard isAccepted else { return }
         switch new {
         case .starting: break
-        case .running: manager.tell("READY=1")
-        case .reloading: manager.tell("RELOADING=1\nMONOTONIC_USEC=\(ServiceManager.monotonicMicroseconds)")
-        case .stopping: manager.tell("STOPPING=1")
+        case .running: manager.notify("READY=1")
+        case .reloading: manager.notify("RELOADING=1\nMONOTONIC_USEC=\(ServiceManager.monotonicMicroseconds)")
+        case .stopping: manager.notify("STOPPING=1")
         }
     }
 
     /// The time by which each notification extends the systemd timeout, so that an unavailable DCS or a long shutdown
     /// checkpoint does not make systemd kill the agent.
-    private static let respite: Duration = .seconds(30)
+    private static let timeoutExtension: Duration = .seconds(30)
 
     /// Sends periodic notifications until the task is cancelled.
-    func accompany(_ agent: Agent) async {
-        let pause = min(manager.watchdog.map { $0 / 3 } ?? .seconds(5), .seconds(5))
+    func reportPeriodically(for agent: Agent) async {
+        let pause = min(manager.watchdogTimeout.map { $0 / 3 } ?? .seconds(5), .seconds(5))
         var jobs = 0
         while !Task.isCancelled {
             let phase = phase.withLock { $0 }
             let liveness = await agent.liveness
             switch phase {
             case .starting, .stopping:
-                manager.tell("EXTEND_TIMEOUT_USEC=\(Self.respite.inNanoseconds / 1000)")
+                manager.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")
             case .running, .reloading:
-                if manager.watchdog != nil, liveness.isCycling { manager.tell("WATCHDOG=1") }
+                if manager.watchdogTimeout != nil, liveness.isCycling { manager.notify("WATCHDOG=1") }
                 // Report readiness again after a job, because a postmaster that an earlier agent started reports its
                 // own shutdown to systemd on behalf of this service.
-                if liveness.startedJobs != jobs, phase == .running { manager.tell("READY=1") }
+                if liveness.startedJobs != jobs, phase == .running { manager.notify("READY=1") }
             }
             jobs = liveness.startedJobs
             await time.sleep(until: time.now + pause)

@@ -10,22 +10,22 @@ import Synchronization
 
 /// Writes state changes to a size-limited file next to the data directory, without blocking the HA loop.
 final class FlightRecorder: FlightRecording {
-    private let file: LineFile
+    private let file: RotatingLineFile
     /// The tail of the previous run's record, kept until the HA loop requests it.
-    private let left: Mutex<[UInt8]>
+    private let previousTail: Mutex<[UInt8]>
 
     /// How many bytes of the previous run's record are read at startup.
-    private static let memory = 1 << 20
+    private static let previousTailSize = 1 << 20
 
     /// Reads the file once, which blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
-        let place = settings.isEnabled ? LineFile.Place(path: settings.path, size: settings.size) : nil
-        file = LineFile(place) { problem in
+        let place = settings.isEnabled ? RotatingLineFile.Destination(path: settings.path, size: settings.size) : nil
+        file = RotatingLineFile(place) { problem in
             logger.warning(
                 "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"
             )
         }
-        left = Mutex(place.flatMap { try? FileReading.end(of: $0.path, atMost: Self.memory) } ?? [])
+        previousTail = Mutex(place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousTailSize) } ?? [])
     }
 
     func write(_ entry: FlightEntry) {
@@ -34,8 +34,8 @@ final class FlightRecorder: FlightRecording {
 
     func flush(by deadline: Moment) { file.flush(by: deadline) }
 
-    func earlier() async -> [FlightEntry] {
-        let left = left.withLock { left in
+    func earlierEntries() async -> [FlightEntry] {
+        let left = previousTail.withLock { left in
             defer { left = [] }
             return left
         }

@@ -13,39 +13,39 @@ struct ConfigurationCheck: Sendable {
     /// Whether ports in use are accepted, for a host on which the member is already running (CFG-293).
     var ignoresListenPorts = false
     /// The timeout for each address.
-    var patience = Duration.seconds(5)
+    var timeout = Duration.seconds(5)
 
     /// Returns all errors, one line each.
-    func complaints(about tree: JSONObject) async -> [String] {
+    func errors(in tree: JSONObject) async -> [String] {
         let validation = Validation(tree)
-        var complaints = validation.complaints
+        var complaints = validation.issues
         var check = self
         // If the member is running, it occupies its own ports.
-        if !ignoresListenPorts { check.ignoresListenPorts = await OwnMember.runs(tree, patience: patience) }
-        for (question, path, value) in validation.questions {
-            complaints += await check.answer(question).map { Complaint(path: path, value: value, message: $0) }
+        if !ignoresListenPorts { check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: timeout) }
+        for (requirement, path, value) in validation.hostRequirements {
+            complaints += await check.verify(requirement).map { ValidationIssue(path: path, value: value, message: $0) }
         }
         return complaints.map(\.description)
     }
 
     /// Returns the errors for one requirement. The result is empty if it is met.
-    private func answer(_ question: MachineQuestion) async -> [String] {
-        switch question {
-        case .isFree(let hosts, let port): return Self.failed(await offPool { complaint(ofListening: hosts, port) })
-        case .answers(let servers): return Self.failed(await offPool { complaint(ofReaching: servers) })
-        case .hasProgram(let name, let folder):
-            return Self.failed(name.isEmpty ? "is an empty string" : Self.missing(name, in: folder))
-        case .hasPrograms(let names, let folder):
+    private func verify(_ requirement: HostRequirement) async -> [String] {
+        switch requirement {
+        case .portIsFree(let hosts, let port): return Self.failed(await offPool { listenError(hosts: hosts, port) })
+        case .reachable(let servers): return Self.failed(await offPool { reachabilityError(servers: servers) })
+        case .hasBinary(let name, let folder):
+            return Self.failed(name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
+        case .hasBinaries(let names, let folder):
             if !folder.isEmpty {
                 guard let kind = try? FileReading.kind(FilePath(folder)) else {
                     return ["Directory '\(folder)' does not exist."]
                 }
                 if kind != .directory { return ["'\(folder)' is not a directory."] }
             }
-            return names.compactMap { Self.missing($0, in: folder) }
-        case .holdsData(let directory, let folder, let postgres):
+            return names.compactMap { Self.missingBinaryError($0, in: folder) }
+        case .compatibleDataDirectory(let directory, let folder, let postgres):
             let programs = PostgresPrograms(binDirectory: FilePath(folder), programNames: ["postgres": postgres])
-            return Self.failed(await Self.complaint(aboutData: FilePath(directory), programs))
+            return Self.failed(await Self.dataDirectoryError(at: FilePath(directory), programs))
         }
     }
 
@@ -54,39 +54,39 @@ struct ConfigurationCheck: Sendable {
     }
 
     /// The host name must resolve even if ports in use are ignored.
-    private func complaint(ofListening hosts: [String], _ port: Int) -> String? {
+    private func listenError(hosts: [String], _ port: Int) -> String? {
         if hosts.count > 1, hosts.contains("*") { return "expecting '*' alone" }
         for host in hosts {
-            switch PortProbe.ask(host, port, patience: patience) {
+            switch PortProbe.probe(host, port, timeout: timeout) {
             case .unknownHost(let reason): return reason
             case .accepted where !ignoresListenPorts: return "Port \(port) is already in use."
-            case .accepted, .silent: break
+            case .accepted, .unreachable: break
             }
         }
         return nil
     }
 
-    private func complaint(ofReaching servers: [Endpoint]) -> String? {
+    private func reachabilityError(servers: [Endpoint]) -> String? {
         for server in servers {
-            switch PortProbe.ask(server.host, server.port, patience: patience) {
+            switch PortProbe.probe(server.host, server.port, timeout: timeout) {
             case .unknownHost(let reason): return reason
-            case .silent: return "\(server) is not reachable"
+            case .unreachable: return "\(server) is not reachable"
             case .accepted: break
             }
         }
         return nil
     }
 
-    private static func missing(_ program: String, in folder: String) -> String? {
-        if !program.isEmpty, Machine.findProgram(FilePath(folder).appending(program).string) != nil {
+    private static func missingBinaryError(_ program: String, in directory: String) -> String? {
+        if !program.isEmpty, SystemInfo.findExecutable(FilePath(directory).appending(program).string) != nil {
             return nil
         }
-        return "does not contain '\(program)' in '\(folder.isEmpty ? "$PATH" : folder)'"
+        return "does not contain '\(program)' in '\(directory.isEmpty ? "$PATH" : directory)'"
     }
 
     /// A missing directory is valid. An existing one must be a data directory of the same version as the binaries
     /// (CFG-302).
-    private static func complaint(aboutData directory: FilePath, _ programs: PostgresPrograms) async -> String? {
+    private static func dataDirectoryError(at directory: FilePath, _ programs: PostgresPrograms) async -> String? {
         if directory.isEmpty { return "is an empty string" }
         let files: [String]
         do throws(FileError) {

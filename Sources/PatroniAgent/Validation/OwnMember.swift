@@ -6,22 +6,22 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-enum OwnMember {
+enum LocalAgentProbe {
     /// Returns whether the REST API responds with the cluster and member name in `tree`.
-    static func runs(_ tree: JSONObject, patience: Duration) async -> Bool {
+    static func isRunning(_ tree: JSONObject, timeout: Duration) async -> Bool {
         guard let name = tree["name"]?.string, let scope = tree["scope"]?.string, let api = tree["restapi"],
             let listen = api["listen"]?.string, let (host, port) = Endpoint.split(listen, defaultPort: 8008)
         else { return false }
         let member = await identity(
             at: Endpoint(host: host, port: port), isTLS: api["certfile"]?.string != nil, client: ClientTLSSettings(),
-            patience: patience)
+            timeout: timeout)
         return member?["name"]?.string == name && member?["scope"]?.string == scope
     }
 
     /// Returns the `patroni` section of the status page at `restapi.listen`, which has the cluster and member name.
     /// Returns nil if no agent responds there.
     static func identity(
-        at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, patience: Duration
+        at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration
     ) async -> JSONObject? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
         let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/patroni"
@@ -30,7 +30,7 @@ enum OwnMember {
         var tls = client
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
-        let answer = try? await transport.send(HTTPRequest(.get, url), by: SystemTime().now + patience)
+        let answer = try? await transport.send(HTTPRequest(.get, url), by: SystemTime().now + timeout)
         await transport.shutdown()
         return answer?.json?["patroni"]?.object
     }

@@ -17,15 +17,15 @@ package struct CitusNotice: Sendable, Hashable {
     package var group: Int
     package var leader: MemberName
     /// The maximum time that clients are paused while the coordinator waits for the next notification.
-    package var patience: Duration
+    package var timeout: Duration
     /// How long running statements can continue before they are terminated.
     package var cooldown: Duration
 
-    package init(_ kind: Kind, group: Int, leader: MemberName, patience: Duration, cooldown: Duration) {
+    package init(_ kind: Kind, group: Int, leader: MemberName, timeout: Duration, cooldown: Duration) {
         self.kind = kind
         self.group = group
         self.leader = leader
-        self.patience = patience
+        self.timeout = timeout
         self.cooldown = cooldown
     }
 
@@ -36,14 +36,14 @@ package struct CitusNotice: Sendable, Hashable {
         else { return nil }
         func seconds(_ key: String, _ fallback: Int64) -> Duration { .seconds(body[key]?.int ?? fallback) }
         self.init(
-            kind, group: Int(clamping: group), leader: MemberName(leader), patience: seconds("timeout", 30),
+            kind, group: Int(clamping: group), leader: MemberName(leader), timeout: seconds("timeout", 30),
             cooldown: seconds("cooldown", 10))
     }
 
     package var json: JSONObject {
         [
             "type": .string(kind.rawValue), "group": .int(Int64(group)), "leader": .string(leader.text),
-            "timeout": .int(patience.wholeSeconds), "cooldown": .int(cooldown.wholeSeconds),
+            "timeout": .int(timeout.wholeSeconds), "cooldown": .int(cooldown.wholeSeconds),
         ]
     }
 }

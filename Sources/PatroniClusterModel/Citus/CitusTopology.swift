@@ -26,7 +26,7 @@ package struct CitusTopology: Sendable, Hashable {
 
     /// Returns all workers that have a running primary. The other workers are in transition and will send a
     /// notification.
-    package static func settledWorkers(_ groups: [Int: Cluster]) -> [CitusTopology] {
+    package static func runningWorkers(_ groups: [Int: Cluster]) -> [CitusTopology] {
         groups.sorted { $0.key < $1.key }.compactMap { group, cluster in
             guard group != CitusGroup.coordinator, let leader = cluster.leaderMember, leader.role == .primary,
                 leader.isRunning

@@ -26,7 +26,7 @@ package struct AgentInstance: Sendable, Hashable, Codable {
 
     /// Orders this agent directly after a predecessor with the same origin, and anywhere after any other agent. The
     /// order is therefore correct even if a clone's clock is behind.
-    package mutating func follow(_ earlier: AgentInstance) {
+    package mutating func order(after earlier: AgentInstance) {
         let next = earlier.since + .microseconds(1)
         since = earlier.origin == origin ? next : max(since, next)
     }

@@ -53,35 +53,35 @@ package struct ClusterReader: Sendable {
     private var keys: [String: StoredKey] = [:]
     private var cluster = Cluster()
     /// The parse warning for each malformed key.
-    private var complaints: [String: String] = [:]
+    private var warnings: [String: String] = [:]
 
     package init() {}
 
     package mutating func read(_ new: [String: StoredKey]) -> Cluster {
-        let known = complaints
+        let known = warnings
         let old = keys
         keys = new
-        for key in old.keys where new[key] == nil { take(key, nil) }
-        for (key, stored) in new where old[key] != stored { take(key, stored) }
-        if complaints != known { cluster.complaints = complaints.sorted { $0.key < $1.key }.map(\.value) }
+        for key in old.keys where new[key] == nil { apply(key, nil) }
+        for (key, stored) in new where old[key] != stored { apply(key, stored) }
+        if warnings != known { cluster.warnings = warnings.sorted { $0.key < $1.key }.map(\.value) }
         return cluster
     }
 
-    private mutating func take(_ key: String, _ stored: StoredKey?) {
-        complaints[key] = nil
+    private mutating func apply(_ key: String, _ stored: StoredKey?) {
+        warnings[key] = nil
         switch key {
         case ClusterKey.initialize:
             cluster.initialize = InitializeKey(stored: stored?.value)
             if case .invalid(let text) = cluster.initialize {
-                complaints[key] = "initialize key holds no system identifier: \(text.prefix(40))"
+                warnings[key] = "initialize key holds no system identifier: \(text.prefix(40))"
             }
-        case ClusterKey.configuration: takeConfiguration(stored)
+        case ClusterKey.configuration: applyConfiguration(stored)
         case ClusterKey.leader:
             cluster.leader = stored.flatMap { stored in
                 stored.value.isEmpty
                     ? nil : Leader(name: MemberName(stored.value), version: stored.version, session: stored.session)
             }
-        case ClusterKey.status, ClusterKey.leaderOptime: takeStatus()
+        case ClusterKey.status, ClusterKey.leaderOptime: applyStatus()
         case ClusterKey.failover:
             cluster.failover = stored.flatMap { FailoverRequest(stored: $0.value, version: $0.version) }
         case ClusterKey.sync: cluster.sync = SyncState(stored: stored?.value, version: stored?.version)
@@ -89,52 +89,52 @@ package struct ClusterReader: Sendable {
         case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
         case ClusterKey.timeline: cluster.claimedTimeline = stored.flatMap { Timeline(stored: $0.value) }
         case ClusterKey.upgrade: cluster.upgrade = stored.flatMap { MajorUpgrade(stored: $0.value) }
-        case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.failsafe($0.value) }
-        default: if key.hasPrefix(ClusterKey.members) { takeMember(key, stored) }
+        case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.parseFailsafe($0.value) }
+        default: if key.hasPrefix(ClusterKey.members) { applyMember(key, stored) }
         }
     }
 
     /// Reads `status`, or falls back to `optime/leader`, which is the only key that Patroni before 2.1.0 uses.
-    private mutating func takeStatus() {
+    private mutating func applyStatus() {
         let stored = keys[ClusterKey.status]
         cluster.status =
             (stored ?? keys[ClusterKey.leaderOptime]).map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
         let isUnreadable = stored != nil && stored?.value != "{}" && cluster.status == ClusterStatus()
-        complaints[ClusterKey.status] = isUnreadable ? "status key can't be read" : nil
+        warnings[ClusterKey.status] = isUnreadable ? "status key can't be read" : nil
     }
 
-    private mutating func takeMember(_ key: String, _ stored: StoredKey?) {
+    private mutating func applyMember(_ key: String, _ stored: StoredKey?) {
         let text = key.dropFirst(ClusterKey.members.count)
         guard !text.isEmpty, !text.contains("/") else { return }
         let name = MemberName(String(text))
-        let place = cluster.members.firstIndex { $0.name >= name } ?? cluster.members.endIndex
-        let isKnown = place < cluster.members.endIndex && cluster.members[place].name == name
+        let index = cluster.members.firstIndex { $0.name >= name } ?? cluster.members.endIndex
+        let isKnown = index < cluster.members.endIndex && cluster.members[index].name == name
         guard let stored else {
-            if isKnown { cluster.members.remove(at: place) }
+            if isKnown { cluster.members.remove(at: index) }
             return
         }
         let member = Member(name: name, stored: stored.value)
-        if isKnown { cluster.members[place] = member } else { cluster.members.insert(member, at: place) }
-        if member.connectionURL == nil { complaints[key] = "members/\(name) has no readable conn_url" }
+        if isKnown { cluster.members[index] = member } else { cluster.members.insert(member, at: index) }
+        if member.connectionURL == nil { warnings[key] = "members/\(name) has no readable conn_url" }
     }
 
-    private mutating func takeConfiguration(_ stored: StoredKey?) {
+    private mutating func applyConfiguration(_ stored: StoredKey?) {
         cluster.configuration = nil
         guard let stored else { return }
         do throws(JSONError) {
             if let values = try StoredConfiguration.values(of: stored.value) {
                 cluster.configuration = StoredConfiguration(values: values, version: stored.version)
             } else {
-                complaints[ClusterKey.configuration] =
+                warnings[ClusterKey.configuration] =
                     "config key is not a JSON object: the last good configuration stays in force"
             }
         } catch {
-            complaints[ClusterKey.configuration] =
+            warnings[ClusterKey.configuration] =
                 "config key is \(error): the last good configuration stays in force"
         }
     }
 
-    private static func failsafe(_ text: String) -> [MemberName: String]? {
+    private static func parseFailsafe(_ text: String) -> [MemberName: String]? {
         guard let object = (try? JSON.parse(text))?.object else { return nil }
         return Dictionary(
             object.pairs.compactMap { pair in pair.value.string.map { (MemberName(pair.key), $0) } },

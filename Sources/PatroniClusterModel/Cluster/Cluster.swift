@@ -158,7 +158,7 @@ package struct Cluster: Sendable, Hashable {
     }
 
     /// Warnings about malformed keys, for the agent's log. A malformed value is reported and never guessed.
-    package var complaints: [String] {
+    package var warnings: [String] {
         get { keys[0].complaints }
         set { keys[0].complaints = newValue }
     }

@@ -3,7 +3,7 @@
 import PatroniSupport
 
 /// One row per member, plus maintenance mode and any scheduled switchover.
-package struct ClusterPage: Sendable, Hashable {
+package struct ClusterOverview: Sendable, Hashable {
     package struct Row: Sendable, Hashable {
         package var name: MemberName
         package var role: Role
@@ -34,14 +34,14 @@ package struct ClusterPage: Sendable, Hashable {
 
     /// The replication progress of a replica.
     package struct Progress: Sendable, Hashable {
-        package var received: Distance
-        package var replayed: Distance
+        package var received: Position
+        package var replayed: Position
         /// The larger of the received and replayed LSN, as reported by the member.
-        package var current: Distance
+        package var current: Position
     }
 
     /// An LSN and its lag behind the LSN that the leader last reported.
-    package enum Distance: Sendable, Hashable {
+    package enum Position: Sendable, Hashable {
         case unknown
         case known(LSN, lag: ByteCount)
 
@@ -84,11 +84,11 @@ package struct ClusterPage: Sendable, Hashable {
     }
 }
 
-extension ClusterPage.Row {
+extension ClusterOverview.Row {
     fileprivate init(_ member: Member, _ cluster: Cluster, _ settings: ClusterSettings) {
-        let leads = cluster.leader?.name == member.name
+        let isLeader = cluster.leader?.name == member.name
         name = member.name
-        if leads {
+        if isLeader {
             role = settings.isStandbyCluster ? .standbyLeader : .leader
         } else if settings.isSynchronous, cluster.sync.hasStandby(member.name) {
             role = settings.synchronousMode == .quorum ? .quorumStandby : .syncStandby
@@ -107,9 +107,9 @@ extension ClusterPage.Row {
         guards = member.guards
         let leader = cluster.status.position ?? .zero
         progress =
-            leads
+            isLeader
             ? nil
-            : ClusterPage.Progress(
+            : ClusterOverview.Progress(
                 received: .init(member.receivedPosition, leader: leader),
                 replayed: .init(member.replayedPosition, leader: leader),
                 current: .init(member.position, leader: leader))
@@ -150,7 +150,7 @@ extension ClusterPage.Row {
     }
 }
 
-extension ClusterPage.ScheduledSwitchover {
+extension ClusterOverview.ScheduledSwitchover {
     fileprivate var json: JSONObject {
         var out: JSONObject = ["at": .string(at.iso)]
         out["from"] = from.map { .string($0.text) }

@@ -26,7 +26,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// Synchronous standbys can take over from an unreachable leader before its lease expires.
     package var allowsSealedFailover = true
     /// Sealed failover is also used with asynchronous replication.
-    package var sealsAlways = false
+    package var allowsAsyncSealedFailover = false
     /// How long the leader must be unreachable before a sealed failover. If nil, the default for the replication mode
     /// applies (``takeoverSilence``).
     package var sealedFailoverSilence: Duration?
@@ -49,7 +49,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case ttl, loopWait, retryTimeout, maximumLagOnFailover, checkTimeline, primaryStartTimeout, primaryStopTimeout
-        case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover, sealsAlways
+        case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover, allowsAsyncSealedFailover = "sealsAlways"
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
         case removeDataDirectoryOnDivergedTimelines

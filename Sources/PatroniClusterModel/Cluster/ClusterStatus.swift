@@ -17,7 +17,7 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
     }
 
     /// Returns this status with every nil field taken from `last` (DCS-033).
-    package func over(_ last: ClusterStatus) -> ClusterStatus {
+    package func merged(over last: ClusterStatus) -> ClusterStatus {
         ClusterStatus(
             position: position ?? last.position, slots: slots ?? last.slots,
             retainedSlots: retainedSlots ?? last.retainedSlots)
@@ -43,15 +43,15 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
             return
         }
         position = parsed["optime"]?.int.flatMap(LSN.init(number:))
-        if let object = Self.embedded(parsed["slots"])?.object {
+        if let object = Self.unwrapEmbeddedJSON(parsed["slots"])?.object {
             slots = Dictionary(
                 object.pairs.compactMap { pair in pair.value.int.flatMap(LSN.init(number:)).map { (pair.key, $0) } },
                 uniquingKeysWith: { $1 })
         }
-        retainedSlots = Self.embedded(parsed["retain_slots"])?.array?.compactMap(\.string)
+        retainedSlots = Self.unwrapEmbeddedJSON(parsed["retain_slots"])?.array?.compactMap(\.string)
     }
 
-    private static func embedded(_ value: JSON?) -> JSON? {
+    private static func unwrapEmbeddedJSON(_ value: JSON?) -> JSON? {
         if case .string(let text)? = value { try? JSON.parse(text) } else { value }
     }
 }

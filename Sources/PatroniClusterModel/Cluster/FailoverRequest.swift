@@ -23,7 +23,7 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
 
     package var isSwitchover: Bool { leader != nil }
     /// The name of the operation, as used at the start of log lines.
-    package var word: String { isSwitchover ? "switchover" : "manual failover" }
+    package var operationName: String { isSwitchover ? "switchover" : "manual failover" }
 
     package var json: JSONObject {
         var out = JSONObject()

@@ -11,9 +11,9 @@ package struct FailsafeMap: Sendable, Hashable {
     /// The last value that was read from the DCS or successfully written to it.
     package private(set) var confirmed: [MemberName: String] = [:]
     /// The values of writes whose outcome is unknown.
-    private var undecided: [[MemberName: String]] = []
+    private var unconfirmedWrites: [[MemberName: String]] = []
     /// When each member's own key was last seen.
-    private var seen: [MemberName: Moment] = [:]
+    private var lastSeen: [MemberName: Moment] = [:]
 
     package init(confirmed: [MemberName: String] = [:]) { self.confirmed = confirmed }
 
@@ -23,27 +23,27 @@ package struct FailsafeMap: Sendable, Hashable {
     }
 
     /// Records the value that was read from the DCS. A missing map is equivalent to an empty one (DCS-201).
-    package mutating func read(_ map: [MemberName: String]?) {
+    package mutating func recordRead(_ map: [MemberName: String]?) {
         confirmed = map ?? [:]
-        undecided.removeAll { $0 == confirmed }
+        unconfirmedWrites.removeAll { $0 == confirmed }
     }
 
-    package mutating func wrote(_ map: [MemberName: String], _ outcome: WriteOutcome) {
+    package mutating func recordWrite(_ map: [MemberName: String], _ outcome: WriteOutcome) {
         switch outcome {
         case .written:
             confirmed = map
-            undecided = []
-        case .unknown: if !undecided.contains(map) { undecided.append(map) }
+            unconfirmedWrites = []
+        case .unknown: if !unconfirmedWrites.contains(map) { unconfirmedWrites.append(map) }
         case .conflict: break
         }
     }
 
     /// Returns the members that `me` must contact. Returns nil if `me` is not in the confirmed map, in which case it
     /// cannot use failsafe mode.
-    package func circle(of me: MemberName) -> [MemberName: String]? {
+    package func peers(of me: MemberName) -> [MemberName: String]? {
         guard confirmed[me] != nil else { return nil }
         var all = confirmed
-        for map in undecided { all.merge(map) { $1 } }
+        for map in unconfirmedWrites { all.merge(map) { $1 } }
         all[me] = nil
         return all
     }
@@ -51,19 +51,19 @@ package struct FailsafeMap: Sendable, Hashable {
     /// Returns the map that the leader publishes: itself and all other members. A member whose key has disappeared
     /// stays in the map for one `ttl`, because all keys are briefly missing after an outage and a member outside the
     /// map can neither agree nor be promoted.
-    package mutating func next(
+    package mutating func nextMap(
         _ members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
     ) -> [MemberName: String] {
         var map = [me: apiURL]
         for member in members where member.name != me {
             guard let url = member.apiURL else { continue }
             map[member.name] = url
-            seen[member.name] = now
+            lastSeen[member.name] = now
         }
         for (name, url) in confirmed where map[name] == nil {
-            let last = seen[name] ?? now
-            seen[name] = last
-            if now - last < ttl { map[name] = url } else { seen[name] = nil }
+            let last = lastSeen[name] ?? now
+            lastSeen[name] = last
+            if now - last < ttl { map[name] = url } else { lastSeen[name] = nil }
         }
         return map
     }

@@ -87,7 +87,7 @@ package struct Timeline: Sendable, Hashable, Comparable, Codable, CustomStringCo
 
 extension ByteCount {
     /// `0 B`, `1.2 MB`, `36 GB`.
-    package var short: String {
+    package var humanReadable: String {
         var (number, unit) = (Double(bytes), 0)
         let units = ["B", "kB", "MB", "GB", "TB"]
         while number >= 1000, unit < 4 {

@@ -56,7 +56,7 @@ extension Member {
         connectionURL = object["conn_url"]?.string
         apiURL = object["api_url"]?.string
         state = object["state"]?.string.flatMap(MemberState.init(rawValue:))
-        role = object["role"]?.string.flatMap(MemberRole.init(word:))
+        role = object["role"]?.string.flatMap(MemberRole.init(parsing:))
         version = object["version"]?.string
         proxyURL = object["proxy_url"]?.string
         awaitsCheckpoint = object["checkpoint_after_promote"] == .bool(false)
@@ -71,7 +71,7 @@ extension Member {
         scheduledRestart = object["scheduled_restart"]?.object
         isPaused = object["pause"]?.bool ?? false
         guards = object["guards"]?.string
-        sealing = object["sealing"]?.object.map { SealingNotice($0) }
+        sealing = object["sealing"]?.object.map { SealingStatus($0) }
         upgradeProtocol = object["upgrade_protocol"]?.int.map { Int($0) }
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         contender = object["contender"].flatMap(AgentInstance.init(json:))

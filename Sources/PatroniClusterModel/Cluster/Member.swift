@@ -34,7 +34,7 @@ package struct Member: Sendable, Hashable, Codable {
     /// not have this field.
     package var guards: String?
     /// The member's sealed failover status, or nil if it does not support sealed failover.
-    package var sealing: SealingNotice?
+    package var sealing: SealingStatus?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
     /// Another agent process with the same name, which has found this key.
@@ -51,7 +51,7 @@ package struct Member: Sendable, Hashable, Codable {
     package init(name: MemberName) { self.name = name }
 
     package var isRunning: Bool { state == .running }
-    package var mayLead: Bool { tags.mayLead }
+    package var isEligibleForPromotion: Bool { tags.isEligibleForPromotion }
     package var endpoint: Endpoint? { connectionURL.flatMap(Endpoint.init(connectionURL:)) }
 }
 

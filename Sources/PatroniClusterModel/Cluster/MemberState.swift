@@ -31,7 +31,7 @@ package enum MemberRole: String, Sendable, Hashable, Codable, CaseIterable {
     case promoted
 
     /// Parses a role, including `master`, which Patroni before 4.0 publishes (DCS-015).
-    package init?(word: String) {
+    package init?(parsing word: String) {
         if word == "master" { self = .primary } else { self.init(rawValue: word) }
     }
 

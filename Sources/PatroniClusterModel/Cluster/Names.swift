@@ -69,17 +69,17 @@ package struct KeyVersion: Sendable, Hashable, Codable, CustomStringConvertible 
 
 extension MemberName {
     /// The name as PostgreSQL shows it in `application_name`: truncated to 63 bytes at a character boundary.
-    package var shown: String {
-        if text.utf8.count <= Self.longest { return text }
-        var end = text.utf8.index(text.startIndex, offsetBy: Self.longest)
+    package var applicationName: String {
+        if text.utf8.count <= Self.maximumApplicationNameLength { return text }
+        var end = text.utf8.index(text.startIndex, offsetBy: Self.maximumApplicationNameLength)
         while end.samePosition(in: text.unicodeScalars) == nil { end = text.utf8.index(before: end) }
         return String(text[..<end])
     }
 
-    package static let longest = 63
+    package static let maximumApplicationNameLength = 63
 
     /// The truncated, lowercase name, for sets that must compare names as PostgreSQL does.
-    package var folded: String { isLowerCase ? shown : shown.lowercased() }
+    package var normalized: String { isLowerCase ? applicationName : applicationName.lowercased() }
 
     /// Whether the name is ASCII without uppercase letters. This is a fast path for a comparison that runs every
     /// second, and it applies to nearly all names.

@@ -1,7 +1,7 @@
 // Outcomes of DCS requests. There are always three, because a lost response is different from a rejection.
 
 /// The reason why a DCS request failed.
-package struct StoreFailure: Error, Sendable, Hashable, Codable, CustomStringConvertible {
+package struct DCSError: Error, Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Kind: String, Sendable, Hashable, Codable {
         /// No DCS server was reachable or responded in time.
         case unreachable
@@ -34,7 +34,7 @@ package enum WriteOutcome: Sendable, Hashable, Codable {
     /// Nothing was written, because another write changed the key first.
     case conflict
     /// There was no response, so the write might or might not have been applied.
-    case unknown(StoreFailure)
+    case unknown(DCSError)
 
     private enum CodingKeys: String, CodingKey { case written, conflict, unknown }
 
@@ -43,17 +43,17 @@ package enum WriteOutcome: Sendable, Hashable, Codable {
 }
 
 /// The DCS's response to a request for the leader lock.
-package enum LeaderKeyAnswer: Sendable, Hashable {
+package enum LeaderLockResponse: Sendable, Hashable {
     /// This member holds the lock for the given time, measured from when the request was sent. The DCS determines that
     /// time, so it can differ from `ttl`.
     case held(for: Duration)
     /// Another member holds the lock. The name is nil if the DCS did not report it.
     case lostTo(MemberName?)
     /// There was no response, so this member might or might not hold the lock.
-    case unknown(StoreFailure)
+    case unknown(DCSError)
 
     /// The response without the lease duration, as the rules use it.
-    package var outcome: LeaderKeyOutcome {
+    package var outcome: LeaderLockOutcome {
         switch self {
         case .held: .held
         case .lostTo(let name): .lostTo(name)
@@ -65,12 +65,12 @@ package enum LeaderKeyAnswer: Sendable, Hashable {
 }
 
 /// The outcome of a request for the leader lock.
-package enum LeaderKeyOutcome: Sendable, Hashable, Codable {
+package enum LeaderLockOutcome: Sendable, Hashable, Codable {
     case held
     /// Another member holds the lock. The name is nil if the DCS did not report it.
     case lostTo(MemberName?)
     /// There was no response, so this member might or might not hold the lock.
-    case unknown(StoreFailure)
+    case unknown(DCSError)
 
     private enum CodingKeys: String, CodingKey { case held, lostTo, unknown }
 }

@@ -12,11 +12,11 @@ package struct Tags: Sendable, Hashable, Codable {
 
     private func flag(_ key: String) -> Bool? {
         guard let value = values[key] else { return nil }
-        return Self.truth(value)
+        return Self.parseBoolean(value)
     }
 
     /// Parses a boolean as leniently as Patroni does (CFG-036). Returns nil if the value is not a boolean.
-    package static func truth(_ value: JSON) -> Bool? {
+    package static func parseBoolean(_ value: JSON) -> Bool? {
         let text: String
         switch value {
         case .bool(let value): return value
@@ -40,7 +40,7 @@ package struct Tags: Sendable, Hashable, Codable {
     }
 
     /// Whether this member can become the leader (HA-340). `nofailover` takes precedence over `failover_priority`.
-    package var mayLead: Bool {
+    package var isEligibleForPromotion: Bool {
         if let nofailover = flag("nofailover") { return !nofailover }
         return (priority("failover_priority") ?? 1) > 0
     }
@@ -49,7 +49,7 @@ package struct Tags: Sendable, Hashable, Codable {
     package var failoverPriority: Int { flag("nofailover") == true ? 0 : priority("failover_priority") ?? 1 }
 
     /// Whether this member can be a synchronous standby. `nosync` takes precedence over `sync_priority` (HA-341).
-    package var maySync: Bool {
+    package var canBeSynchronous: Bool {
         if let nosync = flag("nosync") { return !nosync }
         return (priority("sync_priority") ?? 1) > 0
     }

@@ -17,23 +17,23 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package let quorum: Int
     /// The minimum time between a heartbeat and a seal on this version. It is stored in the list, so that the leader
     /// and the standbys use the same value even if their settings differ.
-    package let silence: Duration
+    package let silenceTimeout: Duration
     package var version: KeyVersion?
 
-    private enum CodingKeys: String, CodingKey { case key, leader, standbys, quorum, silence, version }
+    private enum CodingKeys: String, CodingKey { case key, leader, standbys, quorum, silenceTimeout = "silence", version }
 
-    package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.promise)
+    package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.promiseDuration)
 
     package init(_ sync: SyncState) {
         (key, leader, standbys, quorum) = (.sync, sync.leader, sync.standbys, sync.quorum)
-        (silence, version) = (Heartbeat.promise, sync.version)
+        (silenceTimeout, version) = (Heartbeat.promiseDuration, sync.version)
     }
 
     /// Creates the `successors` list of `leader`.
-    package init(of leader: MemberName?, _ standbys: [MemberName], after silence: Duration, version: KeyVersion? = nil)
+    package init(of leader: MemberName?, _ standbys: [MemberName], after silenceTimeout: Duration, version: KeyVersion? = nil)
     {
         (key, self.leader, self.standbys, quorum) = (.successors, leader, standbys, 0)
-        (self.silence, self.version) = (max(silence, Heartbeat.promise), version)
+        (self.silenceTimeout, self.version) = (max(silenceTimeout, Heartbeat.promiseDuration), version)
     }
 
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }
@@ -57,7 +57,7 @@ extension TakeoverList {
         guard let leader else { return [:] }
         return [
             "leader": .string(leader.text), "standbys": .array(standbys.map { .string($0.text) }),
-            "silence": .int(Int64(silence.wholeSeconds)),
+            "silence": .int(Int64(silenceTimeout.wholeSeconds)),
         ]
     }
 
@@ -78,17 +78,17 @@ extension ClusterSettings {
     /// The list that sealed failover uses outside maintenance mode, or nil if standbys wait for the lease to expire.
     package var takeoverKey: TakeoverList.Key? {
         guard allowsSealedFailover, !isStandbyCluster else { return nil }
-        return isSynchronous ? .sync : sealsAlways ? .successors : nil
+        return isSynchronous ? .sync : allowsAsyncSealedFailover ? .successors : nil
     }
 
     /// How long the leader must be unreachable before standbys seal. The default is longer with asynchronous
     /// replication, because a failover then loses the latest commits.
     package var takeoverSilence: Duration {
-        sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promise)
+        sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promiseDuration)
     }
 
     /// How long a standby promises not to seal after a heartbeat. The `successors` key stores its own timeout.
-    package var heartbeatPromise: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promise }
+    package var heartbeatPromise: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration }
 }
 
 extension Cluster {

@@ -38,7 +38,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
 
     /// Adds a placeholder row if timeline numbers were skipped, because readers assume that the current timeline
     /// directly follows the last row.
-    package mutating func reach(_ timeline: Timeline) {
+    package mutating func fillGap(upTo timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)
         let reason = "up to timeline \(before) no part of this history"

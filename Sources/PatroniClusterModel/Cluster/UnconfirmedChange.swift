@@ -8,7 +8,7 @@ package struct UnconfirmedChange: Sendable, Hashable {
     package static let key = "unconfirmed_change"
 
     /// The change to one setting. A nil value means that the setting is absent.
-    package struct Part: Sendable, Hashable {
+    package struct SettingChange: Sendable, Hashable {
         package var path: [String]
         package var before: JSON?
         package var after: JSON?
@@ -22,18 +22,18 @@ package struct UnconfirmedChange: Sendable, Hashable {
         package var name: String { path.joined(separator: ".") }
     }
 
-    package var until: WallTime
-    package var parts: [Part]
+    package var deadline: WallTime
+    package var settingChanges: [SettingChange]
 
-    package init(from old: JSONObject, to new: JSONObject, until: WallTime) {
-        self.until = until
-        parts = Self.difference(.object(old), .object(new), at: [])
+    package init(from old: JSONObject, to new: JSONObject, deadline: WallTime) {
+        self.deadline = deadline
+        settingChanges = Self.difference(.object(old), .object(new), at: [])
     }
 
     /// Compares individual values, so that a rollback preserves later changes to other values.
-    private static func difference(_ old: JSON?, _ new: JSON?, at path: [String]) -> [Part] {
+    private static func difference(_ old: JSON?, _ new: JSON?, at path: [String]) -> [SettingChange] {
         if old == new { return [] }
-        guard old.isTable, new.isTable else { return [Part(path: path, before: old, after: new)] }
+        guard old.isMapping, new.isMapping else { return [SettingChange(path: path, before: old, after: new)] }
         let (before, after) = (old?.object ?? [:], new?.object ?? [:])
         let keys = before.keys + after.keys.filter { before[$0] == nil }
         return keys.flatMap { difference(before[$0], after[$0], at: path + [$0]) }
@@ -43,7 +43,7 @@ package struct UnconfirmedChange: Sendable, Hashable {
 extension JSON? {
     /// Whether the value is compared key by key. An empty object is a single value, and a missing value can become an
     /// object.
-    fileprivate var isTable: Bool {
+    fileprivate var isMapping: Bool {
         guard let self else { return true }
         return self.object?.isEmpty == false
     }
@@ -57,23 +57,23 @@ extension UnconfirmedChange {
         guard let json = values[Self.key], let until = json["until"]?.wallTime,
             let parts = json["changes"]?.array
         else { return nil }
-        self.until = until
-        self.parts = parts.compactMap { part in
+        self.deadline = until
+        self.settingChanges = parts.compactMap { part in
             let path = (part["name"]?.array ?? []).compactMap(\.string)
-            return path.isEmpty ? nil : Part(path: path, before: part["from"], after: part["to"])
+            return path.isEmpty ? nil : SettingChange(path: path, before: part["from"], after: part["to"])
         }
     }
 
     /// Returns `values` with this pending change added.
     package func added(to values: JSONObject) -> JSONObject {
         var values = values
-        let changes = parts.map { part -> JSON in
+        let changes = settingChanges.map { part -> JSON in
             var json: JSONObject = ["name": .array(part.path.map(JSON.string))]
             json["from"] = part.before
             json["to"] = part.after
             return .object(json)
         }
-        values[Self.key] = ["until": .string(until.iso8601()), "changes": .array(changes)]
+        values[Self.key] = ["until": .string(deadline.iso8601()), "changes": .array(changes)]
         return values
     }
 
@@ -85,18 +85,18 @@ extension UnconfirmedChange {
     }
 }
 
-extension [UnconfirmedChange.Part] {
+extension [UnconfirmedChange.SettingChange] {
     package var names: String { map(\.name).joined(separator: ", ") }
 }
 
 // MARK: Rollback
 
 extension UnconfirmedChange {
-    package struct Undoing: Sendable, Hashable {
+    package struct Rollback: Sendable, Hashable {
         package var values: JSONObject
-        package var undone: [Part] = []
+        package var undone: [SettingChange] = []
         /// The settings that have been changed again since. Their newer values are kept.
-        package var kept: [Part] = []
+        package var kept: [SettingChange] = []
 
         /// A summary for the agent's log and for the operator who made the change.
         package var report: String {
@@ -107,14 +107,14 @@ extension UnconfirmedChange {
         }
     }
 
-    package func undo(in current: JSONObject) -> Undoing {
-        var result = Undoing(values: Self.confirmed(in: current))
-        for part in parts {
-            let now = current.value(at: part.path[...])
-            if now == part.after {
+    package func undo(in current: JSONObject) -> Rollback {
+        var result = Rollback(values: Self.confirmed(in: current))
+        for part in settingChanges {
+            let currentValue = current.value(at: part.path[...])
+            if currentValue == part.after {
                 result.values.set(part.before, at: part.path[...])
                 result.undone.append(part)
-            } else if now != part.before {
+            } else if currentValue != part.before {
                 result.kept.append(part)
             }
         }
@@ -125,20 +125,20 @@ extension UnconfirmedChange {
         case nothing
         /// The change can still be confirmed.
         case wait(Duration)
-        case undo(Undoing)
+        case undo(Rollback)
     }
 
     /// How much later than the leader the other members roll back a change.
-    package static func patience(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
+    package static func replicaDelay(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
 
     /// Decides what a member does about a pending change in `values`. The leader rolls it back at the deadline. The
     /// other members do so later, because the change might prevent any member from becoming leader, and a leader that
     /// runs Patroni never rolls back. The write is conditional on the version that was read, so a change is never
     /// rolled back twice and a newer one is never overwritten.
-    package static func step(_ values: JSONObject, at now: WallTime, leads: Bool, loopWait: Duration) -> Step {
+    package static func step(_ values: JSONObject, at now: WallTime, isLeader: Bool, loopWait: Duration) -> Step {
         guard let change = UnconfirmedChange(in: values) else { return .nothing }
-        let patience = leads ? .zero : Self.patience(loopWait: loopWait)
-        let left = (change.until + patience) - now
-        return left > .zero ? .wait(left) : .undo(change.undo(in: values))
+        let delay = isLeader ? .zero : Self.replicaDelay(loopWait: loopWait)
+        let remaining = (change.deadline + delay) - now
+        return remaining > .zero ? .wait(remaining) : .undo(change.undo(in: values))
     }
 }

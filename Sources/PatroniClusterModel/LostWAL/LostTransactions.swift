@@ -22,16 +22,16 @@ package struct LostTail: Sendable, Hashable {
     /// The lost transactions, or nil if they are unknown for the reasons in ``problems``.
     package var loss: Loss?
     /// The directory with the preserved WAL, or nil if none was preserved.
-    package var folder: String?
+    package var directory: String?
     /// The start of the preserved WAL. It precedes the fork far enough to include the transactions that were open
     /// there.
     package var begin: LSN?
     /// Messages about WAL that could not be read or preserved.
     package var problems: [String] = []
     /// Whether the table names could be looked up in the system catalog.
-    package var isNamed = true
+    package var hasTableNames = true
     /// Whether this record was saved to disk.
-    package var isWritten = true
+    package var isPersisted = true
     /// Whether all WAL from the fork to its known end was read. It is nil in records from earlier versions, which did
     /// not check.
     package var isReadToEnd: Bool?
@@ -64,7 +64,7 @@ package struct Loss: Sendable, Hashable {
 
     package init() {}
 
-    package var isNothing: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
+    package var isEmpty: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
     package var rows: Int { tables.reduce(0) { $0 + $1.inserted + $1.updated + $1.deleted } }
 }
 
@@ -77,11 +77,11 @@ package struct LostRows: Sendable, Hashable {
     package var updated = 0
     package var deleted = 0
     /// Any change to the table as a whole.
-    package var fate: Fate?
+    package var tableEvent: TableEvent?
 
-    package enum Fate: String, Sendable, Hashable {
+    package enum TableEvent: String, Sendable, Hashable {
         /// The table was created by a lost transaction, so it is lost too.
-        case made
+        case created = "made"
         case truncated
         /// The table's file was removed by a transaction that also created files: by TRUNCATE, by a rewrite such as
         /// VACUUM FULL, or by DROP.
@@ -105,9 +105,9 @@ extension LostTail {
         out["version"] = version.map { .int(Int64($0)) } ?? .null
         out["timelines"] = .array(timelines.map { .int(Int64($0.rawValue)) })
         out["lost"] = loss.map { .object($0.json) } ?? .null
-        out["wal"] = folder.map(JSON.string) ?? .null
+        out["wal"] = directory.map(JSON.string) ?? .null
         out["wal_begin"] = begin.map { .string("\($0)") } ?? .null
-        out["named"] = .bool(isNamed)
+        out["named"] = .bool(hasTableNames)
         out["read_to_end"] = isReadToEnd.map(JSON.bool)
         out["clone"] = .bool(isClone)
         out["id"] = .string(id)
@@ -126,8 +126,8 @@ extension LostTail {
         timelines = json["timelines"]?.array?.compactMap { $0.int.flatMap(Timeline.init(number:)) } ?? []
         end = json["end"]?.string.flatMap { LSN($0) }
         loss = Loss(json: json["lost"])
-        folder = json["wal"]?.string
-        isNamed = json["named"] != false
+        directory = json["wal"]?.string
+        hasTableNames = json["named"] != false
         isReadToEnd = json["read_to_end"].map { $0 == true }
         isClone = json["clone"] == true
         begin = json["wal_begin"]?.string.flatMap { LSN($0) }
@@ -163,7 +163,7 @@ extension LostRows {
             "database": .string(database), "table": .string(table), "inserted": .int(Int64(inserted)),
             "updated": .int(Int64(updated)), "deleted": .int(Int64(deleted)),
         ]
-        if let fate { out["also"] = .string(fate.rawValue) }
+        if let tableEvent { out["also"] = .string(tableEvent.rawValue) }
         return out
     }
 
@@ -173,7 +173,7 @@ extension LostRows {
         inserted = Int(json["inserted"]?.int ?? 0)
         updated = Int(json["updated"]?.int ?? 0)
         deleted = Int(json["deleted"]?.int ?? 0)
-        fate = json["also"]?.string.flatMap { Fate(rawValue: $0) }
+        tableEvent = json["also"]?.string.flatMap { TableEvent(rawValue: $0) }
     }
 }
 
@@ -181,11 +181,11 @@ extension LostRows {
 
 extension LostTail {
     /// A one-sentence summary without a full stop.
-    package var sentence: String {
+    package var summary: String {
         guard let loss else {
             return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
         }
-        if loss.isNothing { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
+        if loss.isEmpty { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
         return "\(member) had \(isReadToEnd == false ? "at least " : "")\(loss.summary) that the cluster lacks"
     }
 }
@@ -200,7 +200,7 @@ extension LostRows: CustomStringConvertible {
     package var description: String {
         let counts = [("+", inserted), ("~", updated), ("-", deleted)].filter { $0.1 != 0 }
         return "\(database): \(table)".escapedForDisplay + counts.map { " \($0.0)\($0.1)" }.joined()
-            + (fate.map { ", \($0.rawValue)" } ?? "")
+            + (tableEvent.map { ", \($0.rawValue)" } ?? "")
     }
 }
 

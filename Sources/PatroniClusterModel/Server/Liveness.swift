@@ -14,7 +14,7 @@ package enum Liveness: Sendable, Hashable, Codable {
 }
 
 package enum SignOfLife: String, Sendable, Hashable, Codable {
-    case queryAnswered
+    case querySucceeded = "queryAnswered"
     case walWritten
     case sessionsWorking
     case lockWait
@@ -22,7 +22,7 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
 
     package var text: String {
         switch self {
-        case .queryAnswered: "a repeated status query succeeded"
+        case .querySucceeded: "a repeated status query succeeded"
         case .walWritten: "WAL is being written"
         case .sessionsWorking: "client sessions are working"
         case .lockWait: "the agent's session is waiting for a lock"

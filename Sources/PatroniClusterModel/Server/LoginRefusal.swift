@@ -4,11 +4,11 @@
 package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Cause: String, Sendable, Hashable, Codable {
         /// No `pg_hba.conf` entry allows the agent's connection.
-        case access
+        case hostBasedAuthentication = "access"
         /// The password is wrong, or the role is not allowed to log in.
-        case login
+        case credentials = "login"
         /// All connection slots are in use.
-        case connections
+        case connectionLimit = "connections"
         /// PostgreSQL accepts connections, but not at the address that the agent uses.
         case address
         case other
@@ -16,22 +16,22 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
 
     package var cause: Cause
     /// The error message from PostgreSQL or libpq.
-    package var words: String
+    package var message: String
 
-    private enum CodingKeys: String, CodingKey { case cause, words }
+    private enum CodingKeys: String, CodingKey { case cause, message = "words" }
 
-    package init(_ cause: Cause, _ words: String) {
+    package init(_ cause: Cause, _ message: String) {
         self.cause = cause
-        self.words = words
+        self.message = message
     }
 
     package var advice: String {
         switch cause {
-        case .access:
+        case .hostBasedAuthentication:
             "add a rule for the agent to postgresql.pg_hba in the local configuration file and reload patroni, or use patronictl edit-config if that file has no pg_hba"
-        case .login:
+        case .credentials:
             "set the password of postgresql.authentication.superuser in this member's file and reload patroni, or give the role that password and LOGIN"
-        case .connections:
+        case .connectionLimit:
             "end some connections, or raise max_connections or superuser_reserved_connections"
         case .address:
             "a socket file that was removed comes back when PostgreSQL restarts; postgresql.use_unix_socket: false does without it"
@@ -39,7 +39,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
         }
     }
 
-    package var description: String { "PostgreSQL runs, but this agent can't log in: \(words); \(advice)" }
+    package var description: String { "PostgreSQL runs, but this agent can't log in: \(message); \(advice)" }
 }
 
 extension ServerStatus {

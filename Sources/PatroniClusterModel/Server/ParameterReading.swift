@@ -23,30 +23,30 @@ package struct ParameterReading: Sendable, Hashable {
     /// Whether the configuration files have a different value that requires a restart.
     package var isPendingRestart: Bool
     /// PostgreSQL's built-in default.
-    package var fallback: String
+    package var defaultValue: String
     /// The configuration file entries in the order in which they are read. The last one wins.
     package var entries: [Entry]
     /// The overrides from `ALTER ROLE … SET` and `ALTER DATABASE … SET`, each with its role or database and its value.
-    package var exceptions: [String]
+    package var overrides: [String]
     /// False if the running PostgreSQL has no such parameter.
     package var isKnown = true
 
     package init(
         name: String, value: String, context: String, source: String, isPendingRestart: Bool = false,
-        fallback: String, entries: [Entry] = [], exceptions: [String] = []
+        defaultValue: String, entries: [Entry] = [], overrides: [String] = []
     ) {
         self.name = name
         self.value = value
         self.context = context
         self.source = source
         self.isPendingRestart = isPendingRestart
-        self.fallback = fallback
+        self.defaultValue = defaultValue
         self.entries = entries
-        self.exceptions = exceptions
+        self.overrides = overrides
     }
 
     package static func unknown(_ name: String) -> ParameterReading {
-        var reading = ParameterReading(name: name, value: "", context: "", source: "", fallback: "")
+        var reading = ParameterReading(name: name, value: "", context: "", source: "", defaultValue: "")
         reading.isKnown = false
         return reading
     }

@@ -5,20 +5,20 @@ import PatroniSupport
 /// The result of querying one member. `response` is nil if the member is unreachable.
 package struct PeerStatus: Sendable, Hashable, Codable {
     package var name: MemberName
-    package var answer: PeerAnswer?
+    package var response: PeerResponse?
 
-    private enum CodingKeys: String, CodingKey { case name, answer }
+    private enum CodingKeys: String, CodingKey { case name, response = "answer" }
 
-    package init(name: MemberName, answer: PeerAnswer?) {
+    package init(name: MemberName, response: PeerResponse?) {
         self.name = name
-        self.answer = answer
+        self.response = response
     }
 
-    package var isReachable: Bool { answer != nil }
+    package var isReachable: Bool { response != nil }
 }
 
 /// The fields of a status page that the rules use (API-204).
-package struct PeerAnswer: Sendable, Hashable, Codable {
+package struct PeerResponse: Sendable, Hashable, Codable {
     package var isInRecovery: Bool
     /// The write LSN of a primary, or the larger of the received and replayed LSN of a replica. It is nil if PostgreSQL
     /// is not running.
@@ -57,7 +57,7 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
         guard let page = statusPage.object else { return nil }
         let wal = (page["xlog"] ?? page["wal"])?.object
         let written = wal?["location"]?.int
-        let role = page["role"]?.string.flatMap(MemberRole.init(word:))
+        let role = page["role"]?.string.flatMap(MemberRole.init(parsing:))
         let recovering = !((written ?? 0) != 0 || role == .primary)
         let received = wal?["received_location"]?.int ?? 0
         let replayed = wal?["replayed_location"]?.int ?? 0

@@ -10,9 +10,9 @@ package enum DataDirectory: Sendable, Hashable, Codable {
     case inaccessible(String)
     /// There are files, but no system identifier could be read (HA-029).
     case unreadable(String)
-    case holds(ControlData)
+    case initialized(ControlData)
 
-    private enum CodingKeys: String, CodingKey { case empty, inaccessible, unreadable, holds }
+    private enum CodingKeys: String, CodingKey { case empty, inaccessible, unreadable, initialized = "holds" }
 }
 
 /// The relevant output of `pg_controldata`.

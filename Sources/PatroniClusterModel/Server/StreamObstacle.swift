@@ -6,14 +6,14 @@ package enum StreamObstacle: Sendable, Hashable, Codable, CustomStringConvertibl
     /// unreachable server.
     case refused(String)
     /// The upstream has removed the WAL that this replica needs next.
-    case logRemoved(String)
+    case walRemoved(String)
 
-    private enum CodingKeys: String, CodingKey { case refused, logRemoved }
+    private enum CodingKeys: String, CodingKey { case refused, walRemoved = "logRemoved" }
 
     package var description: String {
         switch self {
         case .refused(let why): why
-        case .logRemoved(let why): "\(why); only a new copy helps \(CopyAdvice.mark)"
+        case .walRemoved(let why): "\(why); only a new copy helps \(ReinitAdvice.marker)"
         }
     }
 }

@@ -30,7 +30,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// The new major version.
     package var version: Int
     /// The directory of the new binaries as specified by an operator, or nil if each member locates them itself.
-    package var programs: String?
+    package var binDirectory: String?
     package var step = Step.prepare
     /// The member that performs the upgrade.
     package var leader: MemberName?
@@ -48,7 +48,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var advice: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case version, programs, step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
+        case version, binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
     }
 
     /// The protocol version that agents publish in their member keys. Version 1 agents publish none, convert without a
@@ -58,14 +58,14 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// The upgrade fails after this many interruptions, because another attempt is unlikely to succeed.
     package static let maximumAttempts = 5
 
-    package init(_ question: UpgradeQuestion) { (version, programs) = (question.version, question.programs) }
+    package init(_ request: UpgradeRequest) { (version, binDirectory) = (request.version, request.binDirectory) }
 
-    package var question: UpgradeQuestion { UpgradeQuestion(version: version, programs: programs) }
+    package var request: UpgradeRequest { UpgradeRequest(version: version, binDirectory: binDirectory) }
 
     // MARK: Progress
 
     /// Whether members still have work to do for the upgrade.
-    package var isUnderway: Bool {
+    package var isInProgress: Bool {
         switch step {
         case .prepare, .stop, .convert, .open, .analyze: true
         case .done, .failed, .cancelled: false
@@ -73,13 +73,13 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 
     /// Whether the upgrade is in progress and a primary still has to convert the old database.
-    package var isWanted: Bool { isUnderway && !isOpen }
+    package var needsConversion: Bool { isInProgress && !isOpen }
 
     /// Whether the new database has replaced the old one, which is irreversible.
     package var isOpen: Bool { [.open, .analyze, .done].contains(step) }
 
     /// Whether clients are unable to write in this step.
-    package var isAway: Bool { [.stop, .convert, .open].contains(step) }
+    package var blocksWrites: Bool { [.stop, .convert, .open].contains(step) }
 
     /// The status for operators, shown after a prefix such as "upgrade to PostgreSQL 17: ".
     package var text: String {
@@ -111,7 +111,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         return next
     }
 
-    package func at(_ step: Step) -> MajorUpgrade {
+    package func advanced(to step: Step) -> MajorUpgrade {
         var next = self
         (next.step, next.problem) = (step, nil)
         return next
@@ -125,13 +125,13 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 
     package func failed(_ why: String) -> MajorUpgrade {
-        var next = at(.failed)
+        var next = advanced(to: .failed)
         next.problem = why
         return next
     }
 
     package func opened(_ new: SystemIdentifier, insteadOf old: SystemIdentifier) -> MajorUpgrade {
-        var next = at(.open)
+        var next = advanced(to: .open)
         (next.oldIdentifier, next.newIdentifier) = (old, new)
         return next
     }
@@ -144,22 +144,22 @@ extension MajorUpgrade {
         /// This member is the leader and has the old database, so it starts or restarts the conversion.
         case convert
         /// This member's data predates the upgrade. It must never be promoted, and has to be reinitialized.
-        case copyAnew
+        case reinitialize = "copyAnew"
         /// Collect statistics and mark the upgrade as done.
         case analyze
     }
 
     /// Returns a member's task. `own` is the system identifier of its database, and `isLeader` is true if it is a
     /// primary with the leader lock.
-    package func task(own: SystemIdentifier?, leads: Bool) -> Task {
-        if isOpen, let own, own == oldIdentifier { return .copyAnew }
-        guard leads else { return .nothing }
-        if isWanted { return .convert }
+    package func task(own: SystemIdentifier?, isLeader: Bool) -> Task {
+        if isOpen, let own, own == oldIdentifier { return .reinitialize }
+        guard isLeader else { return .nothing }
+        if needsConversion { return .convert }
         return step == .open || step == .analyze ? own == newIdentifier ? .analyze : .nothing : .nothing
     }
 
     /// What to do with a converted database that was not opened before the agent exited.
-    package enum Leftover: Sendable, Hashable {
+    package enum LeftoverAction: Sendable, Hashable {
         /// Open it, because the DCS shows that it belongs to the cluster.
         case open
         /// Remove it, because the old database is still the cluster's.
@@ -167,7 +167,7 @@ extension MajorUpgrade {
     }
 
     /// Decides what to do with the database `converted` that exists next to the old one.
-    package static func fate(of converted: SystemIdentifier, by plan: MajorUpgrade?) -> Leftover {
+    package static func leftoverAction(for converted: SystemIdentifier, by plan: MajorUpgrade?) -> LeftoverAction {
         plan?.isOpen == true && plan?.newIdentifier == converted ? .open : .remove
     }
 }
@@ -180,7 +180,7 @@ extension MajorUpgrade {
         else { return nil }
         self.version = Int(version)
         self.step = step
-        programs = json["bin_dir"]?.string
+        binDirectory = json["bin_dir"]?.string
         leader = json["leader"]?.string.map { MemberName($0) }
         attempts = Int(min(max(0, json["attempts"]?.int ?? 0), 1000))
         oldIdentifier = json["old_identifier"]?.string.flatMap(SystemIdentifier.init)
@@ -195,7 +195,7 @@ extension MajorUpgrade {
             "version": .int(Int64(version)), "step": .string(step.rawValue), "attempts": .int(Int64(attempts)),
         ]
         let texts = [
-            ("bin_dir", programs), ("leader", leader?.text), ("old_identifier", oldIdentifier?.text),
+            ("bin_dir", binDirectory), ("leader", leader?.text), ("old_identifier", oldIdentifier?.text),
             ("new_identifier", newIdentifier?.text), ("problem", problem),
         ]
         for (name, text) in texts { if let text { out[name] = .string(text) } }
@@ -211,7 +211,7 @@ extension Cluster {
         let names = members.filter { ($0.upgradeProtocol ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }
         return
-            "the agent on \(names.listed("and")) is too old for a safe upgrade. Install this release there and restart it"
+            "the agent on \(names.joinedAsList("and")) is too old for a safe upgrade. Install this release there and restart it"
     }
 
     /// The system identifier of the cluster's database. Once an upgrade has opened the new database, its identifier

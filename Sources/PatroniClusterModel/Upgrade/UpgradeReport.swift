@@ -4,47 +4,47 @@ import PatroniSupport
 
 /// The result of one pre-upgrade check.
 package struct UpgradeFinding: Sendable, Hashable {
-    package enum Weight: String, Sendable, Hashable, CaseIterable {
-        case fine = "ok"
+    package enum Severity: String, Sendable, Hashable, CaseIterable {
+        case ok = "ok"
         /// The upgrade can proceed, but the operator should be informed.
         case notice
         /// The upgrade would fail or cause damage.
         case obstacle
     }
 
-    package var weight: Weight
+    package var severity: Severity
     package var text: String
 
-    package init(_ weight: Weight, _ text: String) {
-        self.weight = weight
+    package init(_ severity: Severity, _ text: String) {
+        self.severity = severity
         self.text = text
     }
 }
 
 /// A request to check a member before an upgrade (`POST /upgrade`).
-package struct UpgradeQuestion: Sendable, Hashable {
+package struct UpgradeRequest: Sendable, Hashable {
     /// The new major version.
     package var version: Int
     /// The directory of the new binaries on all members, or nil if each member locates them itself.
-    package var programs: String?
+    package var binDirectory: String?
 
     /// A rehearsal restores the schema twice, which takes long if it is large.
     package static let rehearsalTimeout: Duration = .seconds(3600)
 
-    package init(version: Int, programs: String? = nil) {
+    package init(version: Int, binDirectory: String? = nil) {
         self.version = version
-        self.programs = programs
+        self.binDirectory = binDirectory
     }
 
     /// Returns nil if the body is invalid.
     package init?(body: JSONObject) {
         guard let number = body["version"]?.int, (1...999).contains(number) else { return nil }
         version = Int(number)
-        programs = body["bin_dir"]?.string
-        if programs?.hasPrefix("/") == false { return nil }
+        binDirectory = body["bin_dir"]?.string
+        if binDirectory?.hasPrefix("/") == false { return nil }
     }
 
-    package var json: JSONObject { ["version": .int(Int64(version)), "bin_dir": .init(programs)] }
+    package var json: JSONObject { ["version": .int(Int64(version)), "bin_dir": .init(binDirectory)] }
 }
 
 /// The results of a member's pre-upgrade checks.
@@ -53,9 +53,9 @@ package struct UpgradeReport: Sendable, Hashable {
     /// The member's current major version.
     package var oldVersion: Int?
     /// The directory of the new binaries on this member.
-    package var programs: String?
+    package var binDirectory: String?
     /// The estimated write downtime. Only a primary reports it.
-    package var pause: Duration?
+    package var estimatedDowntime: Duration?
 
     /// The `application_name` of each client that streams from this member.
     package var receivers: [String] = []
@@ -64,11 +64,11 @@ package struct UpgradeReport: Sendable, Hashable {
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
 
-    package var firstObstacle: String? { findings.first { $0.weight == .obstacle }?.text }
+    package var firstObstacle: String? { findings.first { $0.severity == .obstacle }?.text }
     package var isPossible: Bool { firstObstacle == nil }
 
-    package mutating func note(_ weight: UpgradeFinding.Weight, _ text: String) {
-        findings.append(UpgradeFinding(weight, text))
+    package mutating func addFinding(_ severity: UpgradeFinding.Severity, _ text: String) {
+        findings.append(UpgradeFinding(severity, text))
     }
 
     package init?(json: JSON) {
@@ -76,12 +76,12 @@ package struct UpgradeReport: Sendable, Hashable {
         findings = list.compactMap { entry in
             // A finding with an unknown severity is treated as an obstacle.
             entry["text"]?.string.map { text in
-                UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Weight.init) ?? .obstacle, text)
+                UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Severity.init) ?? .obstacle, text)
             }
         }
         oldVersion = json["old_version"]?.int.map { Int($0) }
-        programs = json["bin_dir"]?.string
-        pause = json["pause"]?.int.map { .seconds($0) }
+        binDirectory = json["bin_dir"]?.string
+        estimatedDowntime = json["pause"]?.int.map { .seconds($0) }
         receivers = json["receivers"]?.array?.compactMap(\.string) ?? []
         hasSpaceForBothClusters = json["space_for_both"]?.bool
     }
@@ -89,9 +89,9 @@ package struct UpgradeReport: Sendable, Hashable {
     package var json: JSONObject {
         [
             "findings": .array(
-                findings.map { .object(["weight": .string($0.weight.rawValue), "text": .string($0.text)]) }),
-            "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(programs),
-            "pause": pause.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(receivers.map { .string($0) }),
+                findings.map { .object(["weight": .string($0.severity.rawValue), "text": .string($0.text)]) }),
+            "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(binDirectory),
+            "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(receivers.map { .string($0) }),
             "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
         ]
     }

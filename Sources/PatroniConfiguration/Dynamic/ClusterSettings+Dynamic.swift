@@ -16,7 +16,7 @@ package struct DynamicSettings: Sendable, Hashable {
         warnings = []
         settings = ClusterSettings()
         for key in ["ttl", "loop_wait", "retry_timeout"] {
-            if let value = values[key], !value.isNull, SettingNumber.whole(value, unit: "s") == nil {
+            if let value = values[key], !value.isNull, SettingNumber.integer(value, unit: "s") == nil {
                 throw ConfigurationError("\(key): \(value.pythonRepresentation) is not allowed, expected whole seconds")
             }
         }
@@ -25,26 +25,26 @@ package struct DynamicSettings: Sendable, Hashable {
         }
         let problems = Schema.problems(in: values, settings: Schema.dynamic.withoutRanges)
         warnings += problems.map { $0 + "; the default is used" }
-        let reader = TreeReader(values, settings: Schema.dynamicByPath)
+        let reader = SettingsReader(values, settings: Schema.dynamicByPath)
         readTimings(reader)
         readLimits(reader, values)
         readModes(reader)
         warnings += ControlledParameter.read(values.value("postgresql.parameters")?.object ?? JSONObject()).warnings
     }
 
-    private mutating func raised(_ reader: TreeReader, _ path: String, to least: Int, spaced: Bool = false) -> Int {
-        let value = reader.whole(path) ?? least
+    private mutating func readClamped(_ reader: SettingsReader, _ path: String, minimum least: Int, spaced: Bool = false) -> Int {
+        let value = reader.integer(path) ?? least
         if value >= least { return value }
         warnings.append("\(path)=\(value) can't be smaller than \(least), adjusting...")
         return least
     }
 
-    private mutating func readTimings(_ reader: TreeReader) {
+    private mutating func readTimings(_ reader: SettingsReader) {
         // The limit, 68 years, exists only to prevent overflow.
         let limit = Int(Int32.max)
-        var loopWait = min(limit, raised(reader, "loop_wait", to: 1))
-        var retryTimeout = min(limit, raised(reader, "retry_timeout", to: 3))
-        let ttl = min(limit, raised(reader, "ttl", to: 20))
+        var loopWait = min(limit, readClamped(reader, "loop_wait", minimum: 1))
+        var retryTimeout = min(limit, readClamped(reader, "retry_timeout", minimum: 3))
+        let ttl = min(limit, readClamped(reader, "ttl", minimum: 20))
         if 1 + 2 * retryTimeout > ttl {
             let corrected = (ttl - 1) / 2
             warnings.append(
@@ -65,30 +65,30 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.retryTimeout = .seconds(retryTimeout)
     }
 
-    private mutating func readLimits(_ reader: TreeReader, _ values: JSONObject) {
-        settings.maximumLagOnFailover = ByteCount(Int64(raised(reader, "maximum_lag_on_failover", to: 0)))
-        settings.maximumHistoryRows = max(0, reader.whole("max_timelines_history") ?? 0)
-        settings.memberSlotsTTL = .seconds(raised(reader, "member_slots_ttl", to: 0))
-        let start = renamed(reader, values, "primary_start_timeout") ?? 300
+    private mutating func readLimits(_ reader: SettingsReader, _ values: JSONObject) {
+        settings.maximumLagOnFailover = ByteCount(Int64(readClamped(reader, "maximum_lag_on_failover", minimum: 0)))
+        settings.maximumHistoryRows = max(0, reader.integer("max_timelines_history") ?? 0)
+        settings.memberSlotsTTL = .seconds(readClamped(reader, "member_slots_ttl", minimum: 0))
+        let start = readWithLegacyName(reader, values, "primary_start_timeout") ?? 300
         settings.primaryStartTimeout = .seconds(max(0, start))
-        if let stop = renamed(reader, values, "primary_stop_timeout"), stop > 0 {
+        if let stop = readWithLegacyName(reader, values, "primary_stop_timeout"), stop > 0 {
             settings.primaryStopTimeout = .seconds(stop)
         }
         let least = reader.flag("synchronous_mode_strict") ? 1 : 0
-        settings.synchronousNodeCount = max(least, reader.whole("synchronous_node_count") ?? 1)
-        let most = reader.whole("maximum_lag_on_syncnode") ?? -1
+        settings.synchronousNodeCount = max(least, reader.integer("synchronous_node_count") ?? 1)
+        let most = reader.integer("maximum_lag_on_syncnode") ?? -1
         settings.maximumLagOnSyncNode = most > 0 ? ByteCount(Int64(most)) : nil
     }
 
     /// Returns the value under its current name, or otherwise under its legacy name (CFG-211).
-    private func renamed(_ reader: TreeReader, _ values: JSONObject, _ path: String) -> Int? {
-        if values.value(path) == nil, let old = Schema.renamedDynamic[path], let value = values.value(old) {
-            return SettingNumber.whole(value, unit: "s").map { Int(clamping: $0) }
+    private func readWithLegacyName(_ reader: SettingsReader, _ values: JSONObject, _ path: String) -> Int? {
+        if values.value(path) == nil, let old = Schema.legacyDynamicNames[path], let value = values.value(old) {
+            return SettingNumber.integer(value, unit: "s").map { Int(clamping: $0) }
         }
-        return reader.whole(path)
+        return reader.integer(path)
     }
 
-    private mutating func readModes(_ reader: TreeReader) {
+    private mutating func readModes(_ reader: SettingsReader) {
         settings.checkTimeline = reader.flag("check_timeline")
         settings.isPaused = reader.flag("pause")
         if let mode = reader.value("synchronous_mode") {
@@ -97,13 +97,13 @@ package struct DynamicSettings: Sendable, Hashable {
         }
         settings.isSynchronousModeStrict = reader.flag("synchronous_mode_strict")
         settings.allowsSealedFailover = reader.flag("sealed_failover")
-        settings.sealsAlways = reader.text("sealed_failover")?.lowercased() == "always"
-        if reader.whole("sealed_failover_silence") != nil {
-            let least = Int(Heartbeat.promise.wholeSeconds)
+        settings.allowsAsyncSealedFailover = reader.text("sealed_failover")?.lowercased() == "always"
+        if reader.integer("sealed_failover_silence") != nil {
+            let least = Int(Heartbeat.promiseDuration.wholeSeconds)
             settings.sealedFailoverSilence = .seconds(
-                min(raised(reader, "sealed_failover_silence", to: least), Int(Int32.max)))
+                min(readClamped(reader, "sealed_failover_silence", minimum: least), Int(Int32.max)))
         }
-        settings.primaryRaceBackoff = .seconds(max(0, reader.whole("primary_race_backoff") ?? 0))
+        settings.primaryRaceBackoff = .seconds(max(0, reader.integer("primary_race_backoff") ?? 0))
         settings.isFailsafeModeEnabled = reader.flag("failsafe_mode")
         settings.useSlots = reader.flag("postgresql.use_slots")
         settings.usePgRewind = reader.flag("postgresql.use_pg_rewind")

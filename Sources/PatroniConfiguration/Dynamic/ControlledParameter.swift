@@ -8,35 +8,35 @@ import PatroniSupport
 package struct ControlledParameter: Sendable {
     enum Rule: Sendable {
         /// Only the agent sets it.
-        case never
-        case words([String])
-        case flag
+        case agentOnly
+        case oneOf([String])
+        case boolean
         case on
         case atLeast(Int64, unit: String?)
     }
 
     package let name: String
     /// The default, or nil if the parameter is not set by default.
-    package let fallback: JSON?
+    package let defaultValue: JSON?
     let rule: Rule
 
     package static let all: [ControlledParameter] = [
-        .init(name: "listen_addresses", fallback: nil, rule: .never),
-        .init(name: "port", fallback: nil, rule: .never),
-        .init(name: "cluster_name", fallback: nil, rule: .never),
-        .init(name: "wal_level", fallback: "hot_standby", rule: .words(["hot_standby", "replica", "logical"])),
-        .init(name: "hot_standby", fallback: "on", rule: .on),
-        .init(name: "max_connections", fallback: 100, rule: .atLeast(25, unit: nil)),
-        .init(name: "max_wal_senders", fallback: 10, rule: .atLeast(3, unit: nil)),
-        .init(name: "wal_keep_segments", fallback: nil, rule: .atLeast(1, unit: nil)),
-        .init(name: "wal_keep_size", fallback: nil, rule: .atLeast(16, unit: "MB")),
-        .init(name: "max_prepared_transactions", fallback: 0, rule: .atLeast(0, unit: nil)),
+        .init(name: "listen_addresses", defaultValue: nil, rule: .agentOnly),
+        .init(name: "port", defaultValue: nil, rule: .agentOnly),
+        .init(name: "cluster_name", defaultValue: nil, rule: .agentOnly),
+        .init(name: "wal_level", defaultValue: "hot_standby", rule: .oneOf(["hot_standby", "replica", "logical"])),
+        .init(name: "hot_standby", defaultValue: "on", rule: .on),
+        .init(name: "max_connections", defaultValue: 100, rule: .atLeast(25, unit: nil)),
+        .init(name: "max_wal_senders", defaultValue: 10, rule: .atLeast(3, unit: nil)),
+        .init(name: "wal_keep_segments", defaultValue: nil, rule: .atLeast(1, unit: nil)),
+        .init(name: "wal_keep_size", defaultValue: nil, rule: .atLeast(16, unit: "MB")),
+        .init(name: "max_prepared_transactions", defaultValue: 0, rule: .atLeast(0, unit: nil)),
         // PostgreSQL's own default depends on its version.
-        .init(name: "max_locks_per_transaction", fallback: nil, rule: .atLeast(32, unit: nil)),
-        .init(name: "track_commit_timestamp", fallback: "off", rule: .flag),
-        .init(name: "max_replication_slots", fallback: 10, rule: .atLeast(4, unit: nil)),
-        .init(name: "max_worker_processes", fallback: 8, rule: .atLeast(2, unit: nil)),
-        .init(name: "wal_log_hints", fallback: "on", rule: .flag),
+        .init(name: "max_locks_per_transaction", defaultValue: nil, rule: .atLeast(32, unit: nil)),
+        .init(name: "track_commit_timestamp", defaultValue: "off", rule: .boolean),
+        .init(name: "max_replication_slots", defaultValue: 10, rule: .atLeast(4, unit: nil)),
+        .init(name: "max_worker_processes", defaultValue: 8, rule: .atLeast(2, unit: nil)),
+        .init(name: "wal_log_hints", defaultValue: "on", rule: .boolean),
     ]
 
     package static func isControlled(_ name: String) -> Bool { find(name) != nil }
@@ -47,37 +47,37 @@ package struct ControlledParameter: Sendable {
     }
 
     /// The default that is shown in the warning about a rejected value.
-    private var shownFallback: String {
+    private var displayedDefault: String {
         switch name {
         case "wal_keep_segments": "8"
         case "wal_keep_size": "128MB"
         case "max_locks_per_transaction": "64"
-        default: fallback?.pythonText ?? "None"
+        default: defaultValue?.pythonText ?? "None"
         }
     }
 
     /// Returns the value to use, or nil if `value` is not allowed.
     private func accepted(_ value: JSON) -> JSON? {
         switch rule {
-        case .never: return nil
-        case .words(let words):
+        case .agentOnly: return nil
+        case .oneOf(let words):
             guard let text = value.string, words.contains(text.lowercased()) else { return nil }
             return value
-        case .flag:
-            guard Tags.truth(value) != nil else { return nil }
+        case .boolean:
+            guard Tags.parseBoolean(value) != nil else { return nil }
             return value
         case .on:
-            guard Tags.truth(value) == true else { return nil }
+            guard Tags.parseBoolean(value) == true else { return nil }
             return value
         case .atLeast(let least, let unit):
-            guard let number = SettingNumber.whole(value, unit: unit), number >= least else { return nil }
-            return SettingNumber.whole(value).map(JSON.int) ?? value
+            guard let number = SettingNumber.integer(value, unit: unit), number >= least else { return nil }
+            return SettingNumber.integer(value).map(JSON.int) ?? value
         }
     }
 
     /// Returns the controlled parameters with defaults filled in, and a warning for each rejected value (CFG-022).
     package static func read(_ parameters: JSONObject) -> (values: JSONObject, warnings: [String]) {
-        var values = JSONObject(all.compactMap { parameter in parameter.fallback.map { (parameter.name, $0) } })
+        var values = JSONObject(all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
         var warnings: [String] = []
         for (name, value) in parameters.pairs {
             guard let parameter = find(name), !value.isNull else { continue }
@@ -86,7 +86,7 @@ package struct ControlledParameter: Sendable {
             } else {
                 warnings.append(
                     "postgresql parameter \(name)=\(value.pythonText) failed validation, defaulting to"
-                        + " \(parameter.shownFallback)")
+                        + " \(parameter.displayedDefault)")
             }
         }
         return (values, warnings)

@@ -7,22 +7,22 @@ extension DynamicSettings {
     /// Returns the errors that prevent `values` from replacing `old`. Errors that `old` also has are ignored, because
     /// otherwise they could not be corrected one at a time.
     package static func problems(_ values: JSONObject, replacing old: JSONObject) -> [String] {
-        news(problems, values, old)
+        newFindings(problems, values, old)
     }
 
     /// Returns new warnings about `values`, such as corrected values and unknown names.
-    package static func doubts(_ values: JSONObject, replacing old: JSONObject) -> [String] {
-        news(doubts, values, old)
+    package static func newWarnings(_ values: JSONObject, replacing old: JSONObject) -> [String] {
+        newFindings(allWarnings, values, old)
     }
 
     /// Returns all warnings about `values`. Those that `patroni --validate-config` reports for `bootstrap.dcs` come
     /// last, and only for settings without another warning.
-    private static func doubts(_ values: JSONObject) -> [String] {
+    private static func allWarnings(_ values: JSONObject) -> [String] {
         let found =
-            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.shared(values) + slots(values)
-            + units(values)
+            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values) + slotWarnings(values)
+            + unitWarnings(values)
         return found
-            + Validation.complaints(aboutShared: values).filter { complaint in
+            + Validation.issues(inDynamic: values).filter { complaint in
                 let name = complaint.path.split(separator: ".").last ?? ""
                 return !found.contains { $0.contains(name) }
             }.map(\.description)
@@ -30,7 +30,7 @@ extension DynamicSettings {
 
     /// Warns about slot definitions for which no slot would be created. Otherwise only the members' logs would show
     /// this.
-    private static func slots(_ values: JSONObject) -> [String] {
+    private static func slotWarnings(_ values: JSONObject) -> [String] {
         (values["slots"]?.object ?? [:]).pairs.compactMap { name, value in
             if PermanentSlots.kind(value) != nil { return nil }
             guard value.object != nil else {
@@ -43,7 +43,7 @@ extension DynamicSettings {
     }
 
     /// Warns about units in the wrong case. PostgreSQL units are case-sensitive, so it rejects such values.
-    private static func units(_ values: JSONObject) -> [String] {
+    private static func unitWarnings(_ values: JSONObject) -> [String] {
         (values.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, value in
             guard let text = value.string, let digit = text.lastIndex(where: \.isWholeNumber),
                 text.first?.isWholeNumber == true
@@ -59,29 +59,29 @@ extension DynamicSettings {
 
     /// Returns the reason why every member would reject `values` entirely and keep its current settings. Returns nil if
     /// `values` is accepted or if `old` is already rejected.
-    package static func refusal(_ values: JSONObject, replacing old: JSONObject) -> String? {
-        news(refusal, values, old).first
+    package static func rejectionReason(_ values: JSONObject, replacing old: JSONObject) -> String? {
+        newFindings(rejectionReasons, values, old).first
     }
 
-    private static func news(
-        _ look: (JSONObject) -> [String], _ values: JSONObject, _ old: JSONObject
+    private static func newFindings(
+        _ check: (JSONObject) -> [String], _ values: JSONObject, _ old: JSONObject
     ) -> [String] {
-        let found = look(values)
-        return found.isEmpty ? [] : found.filter { !look(old).contains($0) }
+        let found = check(values)
+        return found.isEmpty ? [] : found.filter { !check(old).contains($0) }
     }
 
-    private static func refusal(_ values: JSONObject) -> [String] {
+    private static func rejectionReasons(_ values: JSONObject) -> [String] {
         do throws(ConfigurationError) { _ = try DynamicSettings(values) } catch { return error.problems }
         return []
     }
 
     private static func problems(_ values: JSONObject) -> [String] {
         let found = Schema.problems(in: values, settings: Schema.dynamic.withoutRanges)
-        return (found.isEmpty ? refusal(values) : found) + parameters(values)
+        return (found.isEmpty ? rejectionReasons(values) : found) + parameterProblems(values)
     }
 
     /// Reports parameters that cannot be written to postgresql.conf.
-    private static func parameters(_ values: JSONObject) -> [String] {
+    private static func parameterProblems(_ values: JSONObject) -> [String] {
         (values.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, value in
             let path = "postgresql.parameters.\(name)"
             let isName = name.unicodeScalars.allSatisfy {

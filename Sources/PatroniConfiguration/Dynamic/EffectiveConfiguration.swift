@@ -13,7 +13,7 @@ package struct EffectiveConfiguration: Sendable, Equatable {
 
     /// Throws if the dynamic configuration must be rejected entirely or the local one is invalid. The caller then keeps
     /// its current settings.
-    package init(local: JSONObject, dynamic: JSONObject, at place: ProcessPlace? = nil) throws(ConfigurationError) {
+    package init(local: JSONObject, dynamic: JSONObject, at place: PathContext? = nil) throws(ConfigurationError) {
         let shared = try DynamicSettings(dynamic)
         cluster = shared.settings
         warnings = shared.warnings
@@ -24,7 +24,7 @@ package struct EffectiveConfiguration: Sendable, Equatable {
     /// These settings are in the `postgresql` section, where the local file overrides the dynamic configuration
     /// (CFG-016).
     private mutating func readLocalRewindSettings(_ local: JSONObject) {
-        func flag(_ key: String) -> Bool? { local.value("postgresql.\(key)").flatMap(Tags.truth) }
+        func flag(_ key: String) -> Bool? { local.value("postgresql.\(key)").flatMap(Tags.parseBoolean) }
         cluster.usePgRewind = flag("use_pg_rewind") ?? cluster.usePgRewind
         cluster.removeDataDirectoryOnRewindFailure =
             flag("remove_data_directory_on_rewind_failure") ?? cluster.removeDataDirectoryOnRewindFailure

@@ -7,33 +7,33 @@ import SystemPackage
 extension PostgresSettings {
     /// `local` and `dynamic` are complete configuration trees. Local values are already validated. A dynamic value of
     /// the wrong type is ignored.
-    init(local: JSONObject, dynamic: JSONObject, at place: ProcessPlace?) throws(ConfigurationError) {
+    init(local: JSONObject, dynamic: JSONObject, at listenSettings: PathContext?) throws(ConfigurationError) {
         let localSection = local["postgresql"]?.object ?? JSONObject()
-        let dynamicSection = Self.usable(dynamic)
+        let dynamicSection = Self.usableSection(dynamic)
         var merged = dynamicSection
         for (key, value) in localSection.pairs where key != "use_slots" && key != "parameters" { merged[key] = value }
-        let reader = TreeReader(["postgresql": .object(merged)])
+        let reader = SettingsReader(["postgresql": .object(merged)])
         guard let listen = reader.address("postgresql.listen"), let data = reader.text("postgresql.data_dir") else {
             throw ConfigurationError("postgresql.listen and postgresql.data_dir are required")
         }
         // Normalizes the paths, so that other code can append to them, compare them and derive sibling names from them.
-        func normalized(_ path: String) -> FilePath { place?.absolute(path) ?? FilePath(path).normalized }
+        func normalized(_ path: String) -> FilePath { listenSettings?.absolute(path) ?? FilePath(path).normalized }
         self.init(
             listenAddresses: listen.host.isEmpty ? "*" : listen.host, port: listen.port,
-            connectAddress: reader.address("postgresql.connect_address") ?? Self.reachable(listen),
+            connectAddress: reader.address("postgresql.connect_address") ?? Self.defaultConnectAddress(listen),
             dataDirectory: normalized(data), passfile: normalized(reader.text("postgresql.pgpass") ?? "~/pgpass"))
         proxyAddress = reader.address("postgresql.proxy_address")
         configDirectory = normalized(reader.nonEmpty("postgresql.config_dir") ?? data)
         configBaseName = reader.nonEmpty("postgresql.config_base_name") ?? configBaseName
         binDirectory = reader.nonEmpty("postgresql.bin_dir").map(normalized) ?? ""
         database = reader.nonEmpty("postgresql.database") ?? database
-        for program in Schema.programs {
-            if let name = reader.tree.value("postgresql.bin_name.\(program)")?.string { programNames[program] = name }
+        for program in Schema.binaries {
+            if let name = reader.tree.value("postgresql.bin_name.\(program)")?.string { binaryNames[program] = name }
         }
         superuser = PostgresUser(reader, "superuser") ?? PostgresUser()
         replication = PostgresUser(reader, "replication") ?? PostgresUser()
         rewind = PostgresUser(reader, "rewind")
-        citus = CitusSettings(TreeReader(local))
+        citus = CitusSettings(SettingsReader(local))
         readBehaviour(reader)
         readParameters(local: localSection, dynamic: dynamicSection)
         let known = Set(Schema.postgres.compactMap { $0.keys.dropFirst().first }).subtracting(["basebackup"])
@@ -41,28 +41,28 @@ extension PostgresSettings {
         lostWAL.directory = reader.nonEmpty("postgresql.lost_wal.directory").map(normalized)
     }
 
-    private mutating func readBehaviour(_ reader: TreeReader) {
+    private mutating func readBehaviour(_ reader: SettingsReader) {
         hba = reader.lines("postgresql.pg_hba")
         ident = reader.lines("postgresql.pg_ident")
         customConfigurationFile = reader.path("postgresql.custom_conf")
         recoveryConfiguration = reader.table("postgresql.recovery_conf")
         usesUnixSocket = reader.flag("postgresql.use_unix_socket")
         usesUnixSocketForReplication = reader.flag("postgresql.use_unix_socket_repl")
-        if let seconds = reader.whole("postgresql.pg_ctl_timeout") { startTimeout = .seconds(seconds) }
+        if let seconds = reader.integer("postgresql.pg_ctl_timeout") { startTimeout = .seconds(seconds) }
         for event in Schema.callbacks { callbacks[event] = reader.nonEmpty("postgresql.callbacks.\(event)") }
         let methods =
-            reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.texts)
+            reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.strings)
             ?? reader.list("postgresql.create_replica_method") ?? []
         if !methods.isEmpty { replicaMethods = methods }
         prePromote = reader.nonEmpty("postgresql.pre_promote")
         beforeStop = reader.nonEmpty("postgresql.before_stop")
-        lostWAL.size = reader.whole("postgresql.lost_wal.size") ?? lostWAL.size
-        lostWAL.days = reader.whole("postgresql.lost_wal.days") ?? lostWAL.days
+        lostWAL.size = reader.integer("postgresql.lost_wal.size") ?? lostWAL.size
+        lostWAL.days = reader.integer("postgresql.lost_wal.days") ?? lostWAL.days
     }
 
     private mutating func readParameters(local: JSONObject, dynamic: JSONObject) {
         var merged: [(name: String, value: JSON)] = []
-        func lay(_ name: String, _ value: JSON) {
+        func merge(_ name: String, _ value: JSON) {
             let lowered = name.lowercased()
             if let index = merged.firstIndex(where: { $0.name.lowercased() == lowered }) {
                 merged[index].value = value
@@ -73,7 +73,7 @@ extension PostgresSettings {
         for section in [dynamic, local] {
             for (name, value) in (section["parameters"]?.object ?? JSONObject()).pairs
             where !ControlledParameter.isControlled(name) && !value.isNull {
-                lay(name, value)
+                merge(name, value)
             }
         }
         parameters = JSONObject(merged.map { ($0.name, $0.value) })
@@ -81,7 +81,7 @@ extension PostgresSettings {
     }
 
     /// Returns the dynamic section without local-only settings and without values of the wrong type.
-    private static func usable(_ dynamic: JSONObject) -> JSONObject {
+    private static func usableSection(_ dynamic: JSONObject) -> JSONObject {
         guard let section = dynamic["postgresql"]?.object else { return JSONObject() }
         var result = JSONObject()
         for (key, value) in section.pairs where !Schema.localOnlyPostgres.contains(key) {
@@ -94,7 +94,7 @@ extension PostgresSettings {
 
     /// Returns the address that local clients use if none is configured: `localhost` for a wildcard, otherwise a
     /// loopback host in the list, otherwise the first host (CFG-087).
-    private static func reachable(_ listen: Endpoint) -> Endpoint {
+    private static func defaultConnectAddress(_ listen: Endpoint) -> Endpoint {
         let hosts = listen.host.split(separator: ",").map { $0.trimmed }
         let wildcards: Set<String> = ["", "*", "0.0.0.0", "::"]
         if hosts.isEmpty || hosts.contains(where: wildcards.contains) {
@@ -107,7 +107,7 @@ extension PostgresSettings {
 
 extension PostgresUser {
     /// Fails if the configuration has no section for this user.
-    init?(_ reader: TreeReader, _ user: String) {
+    init?(_ reader: SettingsReader, _ user: String) {
         let section = "postgresql.authentication.\(user)"
         guard reader.tree.value(section)?.object != nil else { return nil }
         self.init()

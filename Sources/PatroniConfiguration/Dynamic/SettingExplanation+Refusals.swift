@@ -5,14 +5,14 @@ import PatroniSupport
 
 extension SettingExplanation {
     /// The problems with the values of one Patroni setting, each as a sentence.
-    struct Faults {
+    struct ValueProblems {
         /// Set if the local file is invalid. The whole file is rejected, and the member keeps its previous
         /// configuration.
-        private(set) var ofFile: String?
+        private(set) var fileRejection: String?
         /// Set if the dynamic value is ignored and the default applies.
-        private(set) var ofCluster: String?
+        private(set) var dynamicValueRejection: String?
         /// Set if the whole dynamic configuration is rejected and the previous one stays in effect.
-        private(set) var ofStore: String?
+        private(set) var dynamicConfigurationRejection: String?
         /// The value that applies instead of the configured one. `corrections` has the reasons.
         private(set) var corrected: JSON?
         private(set) var corrections: [String] = []
@@ -20,18 +20,18 @@ extension SettingExplanation {
         init(_ setting: Setting, _ sources: SettingSources) {
             let name = setting.path
             let local = Schema.localByPath[name]
-            if let value = sources.file.value(name), let complaint = local?.complaint(about: value) {
-                ofFile =
-                    "The file is refused: \(SettingExplanation.shown(value, name)) is not allowed, \(complaint). The member"
+            if let value = sources.file.value(name), let complaint = local?.validationError(for: value) {
+                fileRejection =
+                    "The file is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(complaint). The member"
                     + " keeps what it read before."
             }
             let shared = Schema.dynamicByPath[name].flatMap { [$0].withoutRanges.first } ?? local
-            if let value = sources.dynamic.value(name), let complaint = shared?.complaint(about: value) {
-                ofCluster =
-                    "The cluster's value is refused: \(SettingExplanation.shown(value, name)) is not allowed, \(complaint)."
+            if let value = sources.dynamic.value(name), let complaint = shared?.validationError(for: value) {
+                dynamicValueRejection =
+                    "The cluster's value is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(complaint)."
             }
-            if let stored = sources.stored, let why = DynamicSettings.refusal(stored, replacing: [:]) {
-                ofStore = "The store's new settings are refused, and the former ones stay in force: \(why)."
+            if let stored = sources.stored, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
+                dynamicConfigurationRejection = "The store's new settings are refused, and the former ones stay in force: \(why)."
             }
             correct(name, sources.dynamic)
         }
@@ -45,17 +45,17 @@ extension SettingExplanation {
             case "retry_timeout": inForce = dynamic.settings.retryTimeout
             default: return
             }
-            let written = values.value(name) ?? Schema.dynamicByPath[name]?.fallback
+            let written = values.value(name) ?? Schema.dynamicByPath[name]?.defaultValue
             let seconds = inForce.wholeSeconds
-            if written.flatMap({ SettingNumber.whole($0, unit: "s") }) == seconds { return }
+            if written.flatMap({ SettingNumber.integer($0, unit: "s") }) == seconds { return }
             corrected = .int(seconds)
             corrections = dynamic.warnings.filter { $0.contains(name) }
         }
     }
 
     /// Whether a configured parameter value reaches PostgreSQL.
-    enum Fate: Equatable {
-        case taken
+    enum ParameterOutcome: Equatable {
+        case applied
         /// The agent ignores the value or writes a different one, for the given reason.
         case refused(String)
 
@@ -64,13 +64,13 @@ extension SettingExplanation {
         /// Evaluates the dynamic value of a parameter that must be equal on all members.
         init(controlled parameter: String, _ value: JSON?) {
             let complaint = value.flatMap { ControlledParameter.read([parameter: $0]).warnings.first }
-            self = complaint.map { Fate.refused("The cluster's value is refused: \($0).") } ?? .taken
+            self = complaint.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
         }
 
         /// Evaluates any other parameter. `written` is its value in the agent's postgresql.conf. If other files also
         /// set it (`hasOthers`), they might replace that entry, so a missing entry is not reported.
         init(_ value: JSON?, written: String?, hasOthers: Bool) {
-            self = .taken
+            self = .applied
             guard let value, value.isScalar else { return }
             let text = value.pythonText
             guard let written else {
@@ -81,8 +81,8 @@ extension SettingExplanation {
                 }
                 return
             }
-            let truth = Tags.truth(value)
-            let isSame = text == written || truth != nil && truth == Tags.truth(.string(written))
+            let truth = Tags.parseBoolean(value)
+            let isSame = text == written || truth != nil && truth == Tags.parseBoolean(.string(written))
             if !isSame {
                 self = .refused(
                     "The agent writes \(Redaction.text(written)) instead of \(Redaction.text(text)); its log tells why."
@@ -96,9 +96,9 @@ extension SettingExplanation {
         let (own, shared) = (Self.written(parameter, in: sources.file), Self.written(parameter, in: sources.dynamic))
         guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }
         name = parameter
-        let places: [(String, JSON?)] = [(Self.file, own), (Self.cluster, shared)]
+        let places: [(String, JSON?)] = [(Self.fileOrigin, own), (Self.dynamicOrigin, shared)]
         layers = places.compactMap { origin, value in
-            value.map { Layer(origin: origin, value: Redaction.text(Self.shown($0, parameter)), weight: .ignored) }
+            value.map { Layer(origin: origin, value: Redaction.text(Self.displayValue($0, parameter)), weight: .ignored) }
         }
         let meant = KnownNames.nearest(to: parameter.lowercased(), among: Schema.parameterNames)
         change =

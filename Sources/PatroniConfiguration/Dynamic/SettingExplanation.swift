@@ -15,7 +15,7 @@ package struct SettingSources: Sendable {
     package var stored: JSONObject?
     /// The local configuration that the member has applied, including environment variables. The file might have
     /// changed since.
-    package var inUse: JSONObject?
+    package var appliedLocal: JSONObject?
     /// The parameter as PostgreSQL reports it, if PostgreSQL is running and recognizes the name.
     package var running: ParameterReading?
 
@@ -30,7 +30,7 @@ package struct SettingSources: Sendable {
 package struct SettingExplanation: Sendable, Hashable {
     /// One source that sets the value.
     package struct Layer: Sendable, Hashable {
-        package enum Weight: String, Sendable, Hashable {
+        package enum Precedence: String, Sendable, Hashable {
             case counts, shadowed
             /// A value from this source never takes effect.
             case ignored
@@ -38,7 +38,7 @@ package struct SettingExplanation: Sendable, Hashable {
 
         package var origin: String
         package var value: String
-        package var weight: Weight
+        package var weight: Precedence
     }
 
     package var name: String
@@ -98,7 +98,7 @@ package struct SettingExplanation: Sendable, Hashable {
         notes = (json["notes"]?.array ?? []).compactMap(\.string)
         self.layers = layers.compactMap { layer in
             guard let origin = layer["from"]?.string, let value = layer["value"]?.string,
-                let weight = layer["weight"]?.string.flatMap(Layer.Weight.init)
+                let weight = layer["weight"]?.string.flatMap(Layer.Precedence.init)
             else { return nil }
             return Layer(origin: origin, value: value, weight: weight)
         }
@@ -108,55 +108,55 @@ package struct SettingExplanation: Sendable, Hashable {
 // MARK: Patroni settings
 
 extension SettingExplanation {
-    private static let variable = "a variable of the agent"
-    static let file = "the member's own file"
-    static let cluster = "what the cluster shares"
-    private static let fallback = "default"
-    private static let agent = "patroni itself"
-    private static let former = "the file as it was read before"
-    private static let refused = "the store's new settings"
+    private static let environmentOrigin = "a variable of the agent"
+    static let fileOrigin = "the member's own file"
+    static let dynamicOrigin = "what the cluster shares"
+    private static let defaultOrigin = "default"
+    private static let agentOrigin = "patroni itself"
+    private static let previousFileOrigin = "the file as it was read before"
+    private static let rejectedDynamicOrigin = "the store's new settings"
 
     private init(_ setting: Setting, _ sources: SettingSources) {
         let name = setting.path
-        let isShared = setting.place != .local
+        let isShared = setting.location != .local
         let isLocal = Schema.localByPath[name] != nil
         // The dynamic configuration can contain PostgreSQL settings for all members.
         let mayBeShared =
             isShared || setting.keys[0] == "postgresql" && !Schema.localOnlyPostgres.contains(setting.keys[1])
-        let faults = Faults(setting, sources)
-        var said: [(String, JSON?, Bool)] = []
-        let variables = setting.environment.map { "PATRONI_\($0)" }.first ?? Self.variable
-        said.append((variables, sources.environment.value(name), isLocal))
-        said.append((Self.file, sources.file.value(name), isLocal && faults.ofFile == nil))
-        if faults.ofFile != nil { said.append((Self.former, sources.inUse?.value(name), isLocal)) }
+        let faults = ValueProblems(setting, sources)
+        var candidates: [(String, JSON?, Bool)] = []
+        let variables = setting.environment.map { "PATRONI_\($0)" }.first ?? Self.environmentOrigin
+        candidates.append((variables, sources.environment.value(name), isLocal))
+        candidates.append((Self.fileOrigin, sources.file.value(name), isLocal && faults.fileRejection == nil))
+        if faults.fileRejection != nil { candidates.append((Self.previousFileOrigin, sources.appliedLocal?.value(name), isLocal)) }
         if mayBeShared {
-            if faults.ofStore != nil { said.append((Self.refused, sources.stored?.value(name), false)) }
-            said.append((Self.agent, faults.corrected, true))
+            if faults.dynamicConfigurationRejection != nil { candidates.append((Self.rejectedDynamicOrigin, sources.stored?.value(name), false)) }
+            candidates.append((Self.agentOrigin, faults.corrected, true))
         }
-        said.append((Self.cluster, sources.dynamic.value(name), mayBeShared && faults.ofCluster == nil))
-        said.append((Self.fallback, setting.fallback, true))
+        candidates.append((Self.dynamicOrigin, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejection == nil))
+        candidates.append((Self.defaultOrigin, setting.defaultValue, true))
         self.name = name
-        layers = Self.weighed(
-            said.map { origin, value, mayCount in (origin, value.map { Self.shown($0, name) }, mayCount) })
+        layers = Self.ranked(
+            candidates.map { origin, value, canApply in (origin, value.map { Self.displayValue($0, name) }, canApply) })
         value = layers.first { $0.weight == .counts }?.value
-        change = Self.words(for: setting.effect, isShared: isShared && !isLocal)
-        notes = (isLocal ? [faults.ofFile] : []).compactMap(\.self)
-        if mayBeShared { notes += [faults.ofStore, faults.ofCluster].compactMap(\.self) + faults.corrections }
+        change = Self.changeDescription(for: setting.effect, isShared: isShared && !isLocal)
+        notes = (isLocal ? [faults.fileRejection] : []).compactMap(\.self)
+        if mayBeShared { notes += [faults.dynamicConfigurationRejection, faults.dynamicValueRejection].compactMap(\.self) + faults.corrections }
     }
 
     /// Ranks the sources. The first one that is allowed to set the value wins.
-    private static func weighed(_ said: [(String, String?, Bool)]) -> [Layer] {
+    private static func ranked(_ candidates: [(String, String?, Bool)]) -> [Layer] {
         var isDecided = false
-        return said.compactMap { origin, value, mayCount in
+        return candidates.compactMap { origin, value, canApply in
             guard let value else { return nil }
-            defer { isDecided = isDecided || mayCount }
-            return Layer(origin: origin, value: value, weight: !mayCount ? .ignored : isDecided ? .shadowed : .counts)
+            defer { isDecided = isDecided || canApply }
+            return Layer(origin: origin, value: value, weight: !canApply ? .ignored : isDecided ? .shadowed : .counts)
         }
     }
 
-    private static func words(for effect: Setting.Effect, isShared: Bool) -> String {
+    private static func changeDescription(for effect: Setting.Effect, isShared: Bool) -> String {
         switch effect {
-        case .nextTurn: "A change (patronictl edit-config) counts within loop_wait, without a reload or a restart."
+        case .nextCycle: "A change (patronictl edit-config) counts within loop_wait, without a reload or a restart."
         case .reload:
             isShared
                 ? "A change (patronictl edit-config) counts within loop_wait: the agents reload by themselves."
@@ -168,7 +168,7 @@ extension SettingExplanation {
     }
 
     /// Formats a value for display and hides secrets.
-    static func shown(_ value: JSON, _ name: String) -> String {
+    static func displayValue(_ value: JSON, _ name: String) -> String {
         if name.hasSuffix("password") || name.hasSuffix("token") || name.contains("authentication") { return "***" }
         return Redaction.text(value.string ?? value.text())
     }
@@ -191,37 +191,37 @@ extension SettingExplanation {
             !other.file.hasSuffix("/postgresql.auto.conf") && !other.file.hasSuffix("/postgresql.conf")
         }
         // The agent derives these from postgresql.listen and scope.
-        let isAgents = ["listen_addresses", "port", "cluster_name"].contains(parameter.lowercased())
-        let isRead = sources.inUse.map { Self.written(parameter, in: $0) == own } ?? true
-        let fate: Fate
+        let isDerivedByAgent = ["listen_addresses", "port", "cluster_name"].contains(parameter.lowercased())
+        let isRead = sources.appliedLocal.map { Self.written(parameter, in: $0) == own } ?? true
+        let outcome: ParameterOutcome
         if isControlled {
-            fate = isAgents ? .taken : Fate(controlled: parameter, shared)
+            outcome = isDerivedByAgent ? .applied : ParameterOutcome(controlled: parameter, shared)
         } else if running == nil || isOnCommandLine || !isRead {
             // PostgreSQL is unreachable, or the file has changed since the member read it.
-            fate = .taken
+            outcome = .applied
         } else {
             let hasOthers = others.contains { !$0.file.hasSuffix(".base.conf") }
-            fate = Fate(own ?? shared, written: entry("/postgresql.conf"), hasOthers: hasOthers)
+            outcome = ParameterOutcome(own ?? shared, written: entry("/postgresql.conf"), hasOthers: hasOthers)
         }
-        let isTaken = fate == .taken
+        let isTaken = outcome == .applied
         let byAgent =
-            isAgents || isControlled && (shared == nil || !isTaken)
+            isDerivedByAgent || isControlled && (shared == nil || !isTaken)
             || (own == nil && shared == nil || !isTaken) && entry("/postgresql.conf") != nil
         let written = isOnCommandLine ? running?.value : entry("/postgresql.conf")
         var layers: [(String, String?, Bool)] = [
             ("ALTER SYSTEM", system, !isOnCommandLine),
-            (Self.file, own.map { Self.shown($0, parameter) }, !isControlled && isTaken),
-            (Self.cluster, shared.map { Self.shown($0, parameter) }, !isAgents && isTaken),
-            (Self.agent, byAgent ? written : nil, true),
+            (Self.fileOrigin, own.map { Self.displayValue($0, parameter) }, !isControlled && isTaken),
+            (Self.dynamicOrigin, shared.map { Self.displayValue($0, parameter) }, !isDerivedByAgent && isTaken),
+            (Self.agentOrigin, byAgent ? written : nil, true),
         ]
         layers += others.reversed().map { ($0.file, $0.value, true) }
-        layers.append(("PostgreSQL's default", running?.fallback, true))
+        layers.append(("PostgreSQL's default", running?.defaultValue, true))
         name = running?.name ?? parameter
-        self.layers = Self.weighed(
-            layers.map { origin, value, mayCount in (origin, value.map(Redaction.text), mayCount) })
+        self.layers = Self.ranked(
+            layers.map { origin, value, canApply in (origin, value.map(Redaction.text), canApply) })
         value = running.map { Redaction.text($0.value) } ?? self.layers.first { $0.weight == .counts }?.value
-        change = Self.words(forContext: running?.context)
-        notes = [fate.reason].compactMap(\.self) + Self.notes(isControlled && !isAgents, running)
+        change = Self.changeDescription(forContext: running?.context)
+        notes = [outcome.reason].compactMap(\.self) + Self.notes(isControlled && !isDerivedByAgent, running)
     }
 
     static func written(_ parameter: String, in tree: JSONObject) -> JSON? {
@@ -229,7 +229,7 @@ extension SettingExplanation {
         return all.pairs.first { $0.key.lowercased() == parameter.lowercased() }?.value
     }
 
-    private static func words(forContext context: String?) -> String {
+    private static func changeDescription(forContext context: String?) -> String {
         switch context {
         case nil: "PostgreSQL does not answer, so what a change needs is not known."
         case "postmaster": "A change needs a restart of PostgreSQL (patronictl restart)."
@@ -246,7 +246,7 @@ extension SettingExplanation {
         }
         if let running {
             if running.isPendingRestart { notes.append("Another value waits for a restart of PostgreSQL.") }
-            notes += running.exceptions.map { "Other for \(Redaction.text($0))" }
+            notes += running.overrides.map { "Other for \(Redaction.text($0))" }
         }
         return notes
     }

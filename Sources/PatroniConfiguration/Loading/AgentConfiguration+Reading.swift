@@ -9,20 +9,20 @@ extension AgentConfiguration {
     /// Validates the whole `tree` and then reads it. `dynamic` is the dynamic configuration, of which only the
     /// `postgresql` section is used here (CFG-013). Performs no I/O.
     package init(
-        local tree: JSONObject, dynamic: JSONObject = [:], at place: ProcessPlace? = nil
+        local tree: JSONObject, dynamic: JSONObject = [:], at place: PathContext? = nil
     ) throws(ConfigurationError) {
         let tree = LegacyForms.rewritten(tree)
         try Self.check(tree)
-        let reader = TreeReader(tree)
-        let store = try StoreSettings(tree: tree)
+        let reader = SettingsReader(tree)
+        let dcs = try DCSSettings(tree: tree)
         guard let scope = reader.text("scope"), let name = reader.text("name"),
             let listen = reader.address("restapi.listen")
         else { throw ConfigurationError("scope, name and restapi.listen are required") }
         self.init(
             scope: scope, name: MemberName(name), restAPI: RestAPISettings(reader, listen: listen),
-            postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: place), store: store)
+            postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: place), dcs: dcs)
         namespace = reader.namespace
-        otherStores = StoreSettings.unused(in: tree)
+        otherStores = DCSSettings.unused(in: tree)
         control = ControlSettings(reader, isInsecure: true)
         bootstrap = tree["bootstrap"].map { BootstrapSettings(reader, $0.object ?? JSONObject()) }
         if citus != nil { bootstrap = BootstrapSettings(ofGroup: bootstrap) }
@@ -38,7 +38,7 @@ extension AgentConfiguration {
     private static func check(_ tree: JSONObject) throws(ConfigurationError) {
         var problems: [String] = []
         for setting in Schema.local where setting.isRequired {
-            if case .missing = tree.look(at: setting.keys) {
+            if case .missing = tree.lookUp(setting.keys) {
                 problems.append("\(setting.path) is not defined: \(setting.help)")
             }
         }
@@ -58,7 +58,7 @@ extension AgentConfiguration {
         {
             problems.append("postgresql.authentication.replication.username is not defined: \(replicationHelp)")
         }
-        problems += Refusals.problems(in: tree)
+        problems += SafetyChecks.problems(in: tree)
         if !problems.isEmpty { throw ConfigurationError(problems) }
     }
 
@@ -68,7 +68,7 @@ extension AgentConfiguration {
     package var tagWarnings: [String] {
         [("nofailover", "failover_priority"), ("nosync", "sync_priority")].compactMap { flag, priority in
             guard let value = tags.values[flag],
-                let number = tags.values[priority].flatMap({ SettingNumber.whole($0) })
+                let number = tags.values[priority].flatMap({ SettingNumber.integer($0) })
             else { return nil }
             if value.isFalsy ? number > 0 : number <= 0 { return nil }
             return "Conflicting configuration between \(flag): \(value.pythonText) and \(priority): \(number)."
@@ -82,13 +82,13 @@ extension [Setting] {
     /// (CFG-206).
     var withoutRanges: [Setting] {
         map { setting in
-            guard case .whole(_, let unit) = setting.kind else { return setting }
-            return setting.with(kind: .whole(.min ... .max, unit: unit))
+            guard case .integer(_, let unit) = setting.kind else { return setting }
+            return setting.with(kind: .integer(.min ... .max, unit: unit))
         }
     }
 }
 
-extension TreeReader {
+extension SettingsReader {
     var namespace: String {
         let bare = (text("namespace") ?? "").split(separator: "/").joined(separator: "/")
         return bare.isEmpty ? "service" : bare
@@ -96,14 +96,14 @@ extension TreeReader {
 }
 
 extension RestAPISettings {
-    init(_ reader: TreeReader, listen: Endpoint) {
+    init(_ reader: SettingsReader, listen: Endpoint) {
         self.init(listen: listen, connectAddress: reader.address("restapi.connect_address") ?? listen)
         credentials = reader.credentials("restapi.authentication")
         let identity = reader.identity(
             "restapi.certfile", key: "restapi.keyfile", password: "restapi.keyfile_password")
         if let identity {
             var tls = ServerTLSSettings(identity: identity)
-            tls.clientAuthorities = reader.path("restapi.cafile")
+            tls.clientCAFile = reader.path("restapi.cafile")
             tls.ciphers = reader.nonEmpty("restapi.ciphers")
             if let word = reader.text("restapi.verify_client")?.lowercased() {
                 tls.verifyClient = ServerTLSSettings.ClientVerification(rawValue: word) ?? .none
@@ -112,9 +112,9 @@ extension RestAPISettings {
         }
         allowlist = reader.list("restapi.allowlist") ?? []
         allowlistIncludesMembers = reader.flag("restapi.allowlist_include_members")
-        extraHeaders = reader.texts(in: "restapi.http_extra_headers")
-        extraHeadersTLS = reader.texts(in: "restapi.https_extra_headers")
-        requestQueueSize = reader.whole("restapi.request_queue_size")
+        extraHeaders = reader.stringPairs(in: "restapi.http_extra_headers")
+        extraHeadersTLS = reader.stringPairs(in: "restapi.https_extra_headers")
+        requestQueueSize = reader.integer("restapi.request_queue_size")
         serverTokens = (reader.text("restapi.server_tokens") ?? "original").lowercased()
     }
 }
@@ -122,11 +122,11 @@ extension RestAPISettings {
 extension ControlSettings {
     /// The agent does not verify other members' certificates (CFG-083), whereas `patronictl` follows its configuration.
     /// A client certificate always enables verification, but not the host name check (CFG-085).
-    init(_ reader: TreeReader, isInsecure: Bool) {
+    init(_ reader: SettingsReader, isInsecure: Bool) {
         self.init()
         self.isInsecure = isInsecure
         credentials = reader.credentials("ctl.authentication") ?? reader.credentials("restapi.authentication")
-        tls.authorities = reader.path("ctl.cacert") ?? reader.path("restapi.cafile")
+        tls.caFile = reader.path("ctl.cacert") ?? reader.path("restapi.cafile")
         tls.identity = reader.identity("ctl.certfile", key: "ctl.keyfile", password: "ctl.keyfile_password")
         tls.verifiesServer = !isInsecure || tls.identity != nil
         tls.verifiesHostname = !isInsecure
@@ -141,7 +141,7 @@ extension BootstrapSettings {
         if dcs["synchronous_mode"] == nil { dcs["synchronous_mode"] = "quorum" }
     }
 
-    init(_ reader: TreeReader, _ section: JSONObject) {
+    init(_ reader: SettingsReader, _ section: JSONObject) {
         self.init()
         dcs = reader.table("bootstrap.dcs")
         initdb = reader.options("bootstrap.initdb")
@@ -154,19 +154,19 @@ extension BootstrapSettings {
 }
 
 extension FlightRecordSettings {
-    init(_ reader: TreeReader, log: LogSettings, dataDirectory: FilePath) {
-        let inLogFolder = log.options.directory.map { $0.appending("patroni" + Self.suffix) }
-        let usual = inLogFolder ?? dataDirectory.appendingSuffix(Self.suffix)
+    init(_ reader: SettingsReader, log: LogSettings, dataDirectory: FilePath) {
+        let inLogDirectory = log.options.directory.map { $0.appending("patroni" + Self.suffix) }
+        let usual = inLogDirectory ?? dataDirectory.appendingSuffix(Self.suffix)
         self.init(path: reader.path("flight_record.path") ?? usual)
         isEnabled = reader.flag("flight_record.enabled")
-        size = reader.whole("flight_record.size") ?? size
+        size = reader.integer("flight_record.size") ?? size
     }
 }
 
 extension LogSettings {
-    init(_ reader: TreeReader) {
+    init(_ reader: SettingsReader) {
         self.init()
-        options.level = Self.canonical(reader.text("log.level")) ?? options.level
+        options.level = Self.canonicalLevel(reader.text("log.level")) ?? options.level
         if let format = reader.value("log.format")?.string, !format.isEmpty { options.format = format }
         if reader.text("log.type") == "json" {
             options.fields = Self.fields(reader.value("log.format")) ?? LogFields(in: options.format)
@@ -174,14 +174,14 @@ extension LogSettings {
         }
         options.dateFormat = reader.nonEmpty("log.dateformat")
         options.directory = reader.path("log.dir")
-        options.fileSize = reader.whole("log.file_size") ?? options.fileSize
-        options.fileCount = reader.whole("log.file_num") ?? options.fileCount
-        options.maximumQueueSize = reader.whole("log.max_queue_size") ?? options.maximumQueueSize
+        options.fileSize = reader.integer("log.file_size") ?? options.fileSize
+        options.fileCount = reader.integer("log.file_num") ?? options.fileCount
+        options.maximumQueueSize = reader.integer("log.max_queue_size") ?? options.maximumQueueSize
         if options.fileSize <= 0 || options.fileCount < 0 { options.fileSize = .max }
         if options.maximumQueueSize <= 0 { options.maximumQueueSize = .max }
-        options.mode = reader.whole("log.mode")
+        options.mode = reader.integer("log.mode")
         for (name, value) in reader.table("log.loggers").pairs {
-            options.loggers[name] = Self.canonical(value.pythonText)
+            options.loggers[name] = Self.canonicalLevel(value.pythonText)
         }
         deduplicatesHeartbeats = reader.flag("log.deduplicate_heartbeat_logs")
     }
@@ -196,7 +196,7 @@ extension LogSettings {
     }
 
     /// Normalizes a log level name. Any case and legacy spellings are accepted.
-    static func canonical(_ word: String?) -> String? {
+    static func canonicalLevel(_ word: String?) -> String? {
         switch word?.uppercased() {
         case "WARN", "WARNING": "WARNING"
         case "FATAL", "CRITICAL": "CRITICAL"

@@ -6,25 +6,25 @@ import SystemPackage
 
 package enum ConfigurationFiles {
     /// The maximum file size in bytes.
-    private static let largest = 16 << 20
+    private static let maximumSize = 16 << 20
 
     package static func contents(of path: FilePath) throws(ConfigurationError) -> [UInt8] {
-        do throws(FileError) { return try FileReading.bytes(path, limit: largest) } catch {
+        do throws(FileError) { return try FileReading.bytes(path, limit: maximumSize) } catch {
             throw ConfigurationError(error)
         }
     }
 
     package static func standardInput() throws(ConfigurationError) -> [UInt8] {
         do throws(FileError) {
-            return try FileReading.bytes(of: STDIN_FILENO, named: "standard input", limit: largest)
+            return try FileReading.bytes(of: STDIN_FILENO, named: "standard input", limit: maximumSize)
         } catch { throw ConfigurationError(error) }
     }
 
     /// Returns the sorted paths of the YAML files in a directory.
-    static func yamlFiles(in folder: FilePath) throws(ConfigurationError) -> [FilePath] {
+    static func yamlFiles(in directory: FilePath) throws(ConfigurationError) -> [FilePath] {
         do throws(FileError) {
-            let names = try FileReading.names(in: folder).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
-            return names.map { folder.appending($0) }.filter { (try? FileReading.kind($0)) == .file }
+            let names = try FileReading.names(in: directory).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+            return names.map { directory.appending($0) }.filter { (try? FileReading.kind($0)) == .file }
         } catch { throw ConfigurationError(error) }
     }
 }
@@ -40,7 +40,7 @@ extension ConfigurationError {
 
 /// The base directories for relative paths. PostgreSQL runs in its data directory and tools receive paths as arguments,
 /// so only an absolute path has the same meaning for all of them.
-package struct ProcessPlace: Sendable, Equatable {
+package struct PathContext: Sendable, Equatable {
     /// The directory to which `~/` expands.
     package var home: FilePath
     package var workingDirectory: FilePath
@@ -51,8 +51,8 @@ package struct ProcessPlace: Sendable, Equatable {
     }
 
     /// This process's home and working directory.
-    package static var here: ProcessPlace {
-        ProcessPlace(home: Machine.home, workingDirectory: Machine.workingDirectory)
+    package static var current: PathContext {
+        PathContext(home: SystemInfo.home, workingDirectory: SystemInfo.workingDirectory)
     }
 
     /// The absolute, normalized form of `path`.
@@ -93,14 +93,14 @@ package enum ProcessEnvironment {
 
     /// Returns the environment for child processes such as an editor or a pager. It omits the agent's own variables,
     /// which might contain passwords.
-    package static func readForOthers() -> [String: String] { read().filter { !EnvironmentReader.isOurs($0.key) } }
+    package static func readForChildProcesses() -> [String: String] { read().filter { !EnvironmentReader.isAgentVariable($0.key) } }
 
     /// Returns all variables and removes the agent's own from the environment, so that callbacks and other scripts
     /// cannot see passwords (CFG-032). It must run before any other thread starts, because the environment is not
     /// thread-safe.
-    package static func take() -> [String: String] {
+    package static func readAndScrub() -> [String: String] {
         let variables = read()
-        for name in variables.keys where EnvironmentReader.isOurs(name) { unsetenv(name) }
+        for name in variables.keys where EnvironmentReader.isAgentVariable(name) { unsetenv(name) }
         return variables
     }
 }

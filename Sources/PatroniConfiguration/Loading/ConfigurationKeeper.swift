@@ -6,10 +6,10 @@ import PatroniSupport
 import SystemPackage
 
 /// Holds the local and the dynamic configuration and the result of merging them.
-package struct ConfigurationKeeper: Sendable {
+package struct LayeredConfiguration: Sendable {
     /// The loader, which callers run themselves because it blocks on the disk.
     package let loader: ConfigurationLoader
-    package private(set) var tree: JSONObject
+    package private(set) var localTree: JSONObject
     /// The warnings from reading the files and environment variables.
     private var loadingWarnings: [String]
     /// The dynamic configuration as last read from the DCS or from its copy in the data directory.
@@ -19,15 +19,15 @@ package struct ConfigurationKeeper: Sendable {
     /// The dynamic configuration as text. It is cached because every HA cycle needs it.
     private var dynamicText: String
     package private(set) var effective: EffectiveConfiguration
-    private let place: ProcessPlace
+    private let place: PathContext
     /// The contents of the copy in the data directory, as last read or written.
-    private var remembered: String?
+    private var savedCopyText: String?
     /// When writing the copy last failed. Nil after a successful write.
     package private(set) var copyFailedAt: Moment?
 
     /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
     /// (CFG-285, CFG-286).
-    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace)
+    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at place: PathContext)
         throws(ConfigurationError)
     {
         try self.init(loader: loader, loaded: loaded, at: place, findCopy: Self.copy(in:))
@@ -36,18 +36,18 @@ package struct ConfigurationKeeper: Sendable {
     /// Uses `findCopy` to read the copy in the data directory. `alone` is the effective configuration without dynamic
     /// settings, if it is already known.
     package init(
-        loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace,
+        loader: ConfigurationLoader, loaded: LocalConfiguration, at place: PathContext,
         alone: EffectiveConfiguration? = nil,
         findCopy: (FilePath) -> JSONObject?
     ) throws(ConfigurationError) {
         self.loader = loader
         self.place = place
-        tree = loaded.values
+        localTree = loaded.values
         loadingWarnings = loaded.warnings
         let first =
             if let alone { alone } else { try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: place) }
         let copy = findCopy(first.agent.postgres.dataDirectory)
-        remembered = copy?.text()
+        savedCopyText = copy?.text()
         dynamic = copy ?? first.agent.bootstrap?.dcs ?? [:]
         dynamicText = dynamic.text()
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: place)
@@ -58,16 +58,16 @@ package struct ConfigurationKeeper: Sendable {
 
     /// The warnings to log at startup and on each reload.
     package var warnings: [String] {
-        loadingWarnings + Hindrances.inFile(tree) + effective.agent.tagWarnings
-            + IgnoredSettings.inFile(tree, dynamic: dynamic) + sharedWarnings
+        loadingWarnings + ConfigurationWarnings.inFile(localTree) + effective.agent.tagWarnings
+            + IgnoredSettings.inFile(localTree, dynamic: dynamic) + dynamicWarnings
     }
 
     /// The warnings to log whenever the dynamic configuration changes.
-    package var sharedWarnings: [String] { effective.warnings + IgnoredSettings.shared(dynamic) }
+    package var dynamicWarnings: [String] { effective.warnings + IgnoredSettings.inDynamicConfiguration(dynamic) }
 
     /// A warning if the REST API has no access control. It is logged at startup and when a reload removes the
     /// protection.
-    package var openness: String? {
+    package var unprotectedAPIWarning: String? {
         let api = local.restAPI
         if !api.isOpenToAll { return nil }
         return
@@ -79,9 +79,9 @@ package struct ConfigurationKeeper: Sendable {
     /// Applies a reloaded local configuration. Returns false if nothing changed. If it is invalid, the previous one
     /// stays in effect.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
-        if loaded.values.text() == tree.text() { return false }
+        if loaded.values.text() == localTree.text() { return false }
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: place)
-        tree = loaded.values
+        localTree = loaded.values
         loadingWarnings = loaded.warnings
         return true
     }
@@ -97,7 +97,7 @@ package struct ConfigurationKeeper: Sendable {
     package mutating func adopt(_ values: JSONObject) throws(ConfigurationError) -> Bool {
         let text = values.text()
         if text == dynamicText { return false }
-        effective = try EffectiveConfiguration(local: tree, dynamic: values, at: place)
+        effective = try EffectiveConfiguration(local: localTree, dynamic: values, at: place)
         dynamic = values
         dynamicText = text
         return true
@@ -110,16 +110,16 @@ package struct ConfigurationKeeper: Sendable {
 
     /// The copy to write to the data directory, or nil if it is up to date. The leader restores the dynamic
     /// configuration from it if the DCS has lost it (CFG-287, CFG-288).
-    package var copyToRemember: Copy? {
-        if dynamicText == remembered { return nil }
+    package var unsavedCopy: Copy? {
+        if dynamicText == savedCopyText { return nil }
         return Copy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
     }
 
-    package mutating func remembered(_ copy: Copy) { (remembered, copyFailedAt) = (copy.text, nil) }
+    package mutating func recordSavedCopy(_ copy: Copy) { (savedCopyText, copyFailedAt) = (copy.text, nil) }
     /// A write that timed out might still complete, so the content of the file is unknown.
-    package mutating func recordCopyFailure(at now: Moment) { (remembered, copyFailedAt) = (nil, now) }
+    package mutating func recordCopyFailure(at now: Moment) { (savedCopyText, copyFailedAt) = (nil, now) }
     /// Marks the copy as missing after the data directory was re-created.
-    package mutating func forgetCopy() { remembered = nil }
+    package mutating func invalidateSavedCopy() { savedCopyText = nil }
 
     private static let fileName = "patroni.dynamic.json"
 

@@ -33,19 +33,19 @@ package struct ConfigurationLoader: Sendable {
     }
 
     /// Creates a loader that captures this process's environment and removes the agent's own variables from it.
-    package static func taking(path: String?) -> ConfigurationLoader {
-        ConfigurationLoader(path: path, environment: ProcessEnvironment.take())
+    package static func capturingEnvironment(path: String?) -> ConfigurationLoader {
+        ConfigurationLoader(path: path, environment: ProcessEnvironment.readAndScrub())
     }
 
     /// Reads and merges all sources (CFG-001 to CFG-011). It can block on the disk. An empty configuration is an error
     /// for the agent, but not for patronictl.
-    package func load(allowsNothing: Bool = false) throws(ConfigurationError) -> LocalConfiguration {
-        var loaded = try loadAsWritten(allowsNothing: allowsNothing)
-        loaded.followUpgrade(tells: !allowsNothing)
+    package func load(allowsEmpty: Bool = false) throws(ConfigurationError) -> LocalConfiguration {
+        var loaded = try loadAsWritten(allowsEmpty: allowsEmpty)
+        loaded.applyBinDirectoryOverride(warns: !allowsEmpty)
         return loaded
     }
 
-    private func loadAsWritten(allowsNothing: Bool) throws(ConfigurationError) -> LocalConfiguration {
+    private func loadAsWritten(allowsEmpty: Bool) throws(ConfigurationError) -> LocalConfiguration {
         if let path, let kind = try? FileReading.kind(FilePath(path)) {
             var values = try read(path, kind)
             let fromEnvironment = EnvironmentReader(environment, beside: values)
@@ -59,13 +59,13 @@ package struct ConfigurationLoader: Sendable {
             if !value.isFalsy { throw ConfigurationError("PATRONI_CONFIGURATION: expected names with values") }
         }
         let reader = EnvironmentReader(environment)
-        if reader.tree.isEmpty, !allowsNothing {
+        if reader.tree.isEmpty, !allowsEmpty {
             let reason = path.map { "\($0) does not exist and no PATRONI_* variable is set" }
             throw ConfigurationError(
                 "Config is empty. " + (reason ?? "Name a configuration file or set PATRONI_* variables") + ".")
         }
         // patronictl reads a default path, which often does not exist.
-        let missing = allowsNothing ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
+        let missing = allowsEmpty ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
         return LocalConfiguration(values: reader.tree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }
 
@@ -74,7 +74,7 @@ package struct ConfigurationLoader: Sendable {
     package func layers() -> (file: JSONObject, environment: JSONObject)? {
         var plain = self
         plain.environment = environment.filter { $0.key == "PATRONI_CONFIGURATION" }
-        guard let file = try? plain.loadAsWritten(allowsNothing: true) else { return nil }
+        guard let file = try? plain.loadAsWritten(allowsEmpty: true) else { return nil }
         let isComplete = file.path == nil && !file.values.isEmpty
         return (file.values, isComplete ? [:] : EnvironmentReader(environment, beside: file.values).tree)
     }

@@ -11,7 +11,7 @@ package struct ControlConfiguration: Sendable, Equatable {
     package var namespace: String
     package var citus: CitusSettings?
     package var control: ControlSettings
-    package var store: StoreSettings
+    package var dcs: DCSSettings
     /// The member that this file configures, with its REST API address. It is queried if the DCS is unreachable.
     package var ownMember: Member?
 
@@ -21,14 +21,14 @@ package struct ControlConfiguration: Sendable, Equatable {
         let settings =
             Schema.agent.filter { ["scope", "namespace", "citus.group", "citus.database"].contains($0.path) }
             + Schema.control
-        let problems = Schema.problems(in: tree, settings: settings) + Refusals.halfLogins(in: tree)
+        let problems = Schema.problems(in: tree, settings: settings) + SafetyChecks.incompleteCredentials(in: tree)
         if !problems.isEmpty { throw ConfigurationError(problems) }
-        let reader = TreeReader(tree)
+        let reader = SettingsReader(tree)
         scope = reader.nonEmpty("scope")
         namespace = reader.namespace
         citus = CitusSettings(reader)
         control = ControlSettings(reader, isInsecure: insecure || reader.flag("ctl.insecure"))
-        store = try StoreSettings(tree: tree)
+        dcs = try DCSSettings(tree: tree)
         if let name = reader.nonEmpty("name"), let listen = reader.address("restapi.listen") {
             var member = Member(name: MemberName(name))
             member.apiURL = RestAPISettings(reader, listen: listen).apiURL
@@ -38,14 +38,14 @@ package struct ControlConfiguration: Sendable, Equatable {
 
     /// Returns a configuration for creating a DCS client. patronictl has no member and no PostgreSQL, so those parts
     /// are placeholders.
-    package func storeConfiguration(scope: String, group: Int?) -> AgentConfiguration {
+    package func dcsConfiguration(scope: String, group: Int?) -> AgentConfiguration {
         let nowhere = Endpoint(host: "", port: 0)
         var agent = AgentConfiguration(
             scope: scope, name: MemberName(scope),
             restAPI: RestAPISettings(listen: nowhere, connectAddress: nowhere),
             postgres: PostgresSettings(
                 listenAddresses: "", port: 0, connectAddress: nowhere, dataDirectory: "", passfile: ""),
-            store: store)
+            dcs: dcs)
         agent.namespace = namespace
         agent.postgres.citus = group.map { CitusSettings(group: $0, database: "postgres") }
         return agent

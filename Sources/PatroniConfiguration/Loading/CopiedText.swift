@@ -3,42 +3,42 @@
 import PatroniSupport
 
 /// Finds characters that become part of a name or value, although most of them are not visible on screen.
-enum CopiedText {
+enum PasteArtifacts {
     /// No-break spaces, zero-width spaces and byte-order marks.
-    private static let unseen: Set<Unicode.Scalar> = [
+    private static let invisibleCharacters: Set<Unicode.Scalar> = [
         "\u{A0}", "\u{2007}", "\u{202F}", "\u{200B}", "\u{2060}", "\u{FEFF}",
     ]
-    private static let opening: Set<Character> = ["“", "”", "„", "«", "»", "‘", "’", "‚"]
+    private static let typographicQuotes: Set<Character> = ["“", "”", "„", "«", "»", "‘", "’", "‚"]
 
     /// Returns the one-based column and the code point of the first invisible character.
-    static func invisible(in text: String) -> (column: Int, name: String)? {
-        for (index, scalar) in text.unicodeScalars.enumerated() where unseen.contains(scalar) {
+    static func firstInvisible(in text: String) -> (column: Int, name: String)? {
+        for (index, scalar) in text.unicodeScalars.enumerated() where invisibleCharacters.contains(scalar) {
             return (index + 1, "U+" + scalar.value.padded(4, radix: 16, uppercase: true))
         }
         return nil
     }
 
     /// Returns a warning for each name and string value that contains an artifact.
-    static func complaints(in value: JSON, at path: String = "") -> [String] {
+    static func warnings(in value: JSON, at path: String = "") -> [String] {
         switch value {
         case .object(let table):
             return table.pairs.flatMap { key, value -> [String] in
                 let place = path.isEmpty ? key : "\(path).\(key)"
-                return [complaint(key, "\(place): the name")].compactMap(\.self) + complaints(in: value, at: place)
+                return [warning(key, "\(place): the name")].compactMap(\.self) + warnings(in: value, at: place)
             }
         case .array(let items):
-            return items.enumerated().flatMap { complaints(in: $0.element, at: "\(path).\($0.offset)") }
-        case .string(let text): return [complaint(text, "\(path): the value")].compactMap(\.self)
+            return items.enumerated().flatMap { warnings(in: $0.element, at: "\(path).\($0.offset)") }
+        case .string(let text): return [warning(text, "\(path): the value")].compactMap(\.self)
         case .null, .bool, .int, .double: return []
         }
     }
 
-    private static func complaint(_ text: String, _ what: String) -> String? {
-        if let found = invisible(in: text) {
+    private static func warning(_ text: String, _ what: String) -> String? {
+        if let found = firstInvisible(in: text) {
             return "\(what) has an invisible character (\(found.name)), as copied text often has: type it anew"
         }
-        guard text.count > 1, let first = text.first, let last = text.last, opening.contains(first),
-            opening.contains(last)
+        guard text.count > 1, let first = text.first, let last = text.last, typographicQuotes.contains(first),
+            typographicQuotes.contains(last)
         else { return nil }
         return "\(what) stands in typographic quotes, which count as a part of it: YAML knows only \" and '"
     }

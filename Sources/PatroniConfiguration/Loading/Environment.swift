@@ -18,33 +18,33 @@ struct EnvironmentReader {
         variables = environment.filter { !$0.value.isEmpty && !ServiceVariable.matches(name: $0.key, value: $0.value) }
         readSchema()
         readOtherSections()
-        for section in Self.sectionsWithLogin { readStoreLogin(section, beside: file) }
-        nameMisspelt()
-        nameRemainders()
+        for section in Self.sectionsWithCredentials { readDCSCredentials(section, beside: file) }
+        warnAboutMisspelledNames()
+        warnAboutStrayCharacters()
     }
 
     /// The DCS sections whose username and password are read last (CFG-513).
-    private static let sectionsWithLogin = ["etcd", "etcd3"]
-    private static let logins = Set(sectionsWithLogin.flatMap { ["\($0).username", "\($0).password"] })
-    private static let ofSchema = Set(Schema.local.flatMap(\.environment))
+    private static let sectionsWithCredentials = ["etcd", "etcd3"]
+    private static let credentialPaths = Set(sectionsWithCredentials.flatMap { ["\($0).username", "\($0).password"] })
+    private static let schemaVariables = Set(Schema.local.flatMap(\.environment))
 
     /// Returns whether Patroni reads this variable and removes it from the environment. Other names with the same
     /// prefix belong to scripts (CFG-032).
-    static func isOurs(_ name: String) -> Bool {
+    static func isAgentVariable(_ name: String) -> Bool {
         guard name.hasPrefix(prefix) else { return false }
         let variable = String(name.dropFirst(prefix.count))
-        return variable == "CONFIGURATION" || ofSchema.contains(variable) || split(variable) != nil
-            || sectionsWithLogin.contains {
+        return variable == "CONFIGURATION" || schemaVariables.contains(variable) || split(variable) != nil
+            || sectionsWithCredentials.contains {
                 ["\($0)_username", "\($0)_password"].contains { $0.uppercased() == variable }
             }
     }
 
     /// Warns about misspelled names. Scripts can have variables with the same prefix, so only names very similar to a
     /// known one are reported.
-    private mutating func nameMisspelt() {
-        for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) && !Self.isOurs(name) {
+    private mutating func warnAboutMisspelledNames() {
+        for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) && !Self.isAgentVariable(name) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            if let meant = KnownNames.nearest(to: variable, among: Self.ofSchema, slips: variable.count < 8 ? 1 : 2) {
+            if let meant = KnownNames.nearest(to: variable, among: Self.schemaVariables, maximumDistance: variable.count < 8 ? 1 : 2) {
                 warnings.append("\(name): there is no such variable, it is ignored; is \(Self.prefix)\(meant) meant?")
             } else if let path = Self.withoutVariable[variable] {
                 warnings.append("\(name): there is no such variable, it is ignored; write \(path)")
@@ -63,19 +63,19 @@ struct EnvironmentReader {
     }()
 
     /// The variables in whose values whitespace and quotes have no syntactic meaning.
-    private static let texts = Set(
+    private static let plainTextVariables = Set(
         Schema.local.filter { setting in
             switch setting.kind {
             case .text, .choice, .address, .addresses, .flag: true
-            case .whole, .list, .lines, .table, .tables, .options, .textOrList, .anything: false
+            case .integer, .list, .lines, .table, .tables, .options, .textOrList, .anything: false
             }
         }.flatMap(\.environment))
 
     /// Warns about quotes, comments and Windows line endings in values. `docker run --env-file` and scripts take the
     /// lines of a file literally. The values are not corrected, as in Patroni.
-    private mutating func nameRemainders() {
+    private mutating func warnAboutStrayCharacters() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
-            guard Self.texts.contains(String(name.dropFirst(Self.prefix.count))), let text = variables[name],
+            guard Self.plainTextVariables.contains(String(name.dropFirst(Self.prefix.count))), let text = variables[name],
                 let last = text.last
             else { continue }
             let isSecret = name.hasSuffix("PASSWORD") || name.hasSuffix("TOKEN")
@@ -104,7 +104,7 @@ struct EnvironmentReader {
     }
 
     private mutating func readSchema() {
-        for setting in Schema.local where !Self.logins.contains(setting.path) {
+        for setting in Schema.local where !Self.credentialPaths.contains(setting.path) {
             guard let name = setting.environment.first(where: { variable($0) != nil }), let text = variable(name)
             else { continue }
             let complaints = warnings.count
@@ -120,7 +120,7 @@ struct EnvironmentReader {
     private mutating func convert(_ text: String, for setting: Setting, variable: String) -> JSON? {
         switch setting.kind {
         case .flag: return flag(text, variable)
-        case .whole: return number(text, variable)
+        case .integer: return number(text, variable)
         case .list, .lines, .options, .tables: return list(text, variable)
         case .table: return table(text, variable)
         case .textOrList where !text.contains("%("): return list(text, variable)
@@ -129,13 +129,13 @@ struct EnvironmentReader {
     }
 
     private mutating func number(_ text: String, _ variable: String) -> JSON? {
-        if let number = SettingNumber.whole(text) { return .int(number) }
+        if let number = SettingNumber.integer(text) { return .int(number) }
         warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected a whole number")
         return nil
     }
 
     private mutating func flag(_ text: String, _ variable: String) -> JSON? {
-        if let value = Tags.truth(.string(text)) { return .bool(value) }
+        if let value = Tags.parseBoolean(.string(text)) { return .bool(value) }
         warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected true or false")
         return nil
     }
@@ -199,7 +199,7 @@ struct EnvironmentReader {
     private mutating func readOtherSections() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            guard !Self.ofSchema.contains(variable), let (section, suffix, conversion) = Self.split(variable),
+            guard !Self.schemaVariables.contains(variable), let (section, suffix, conversion) = Self.split(variable),
                 section != "citus", let text = variables[name]
             else { continue }
             let value: JSON?
@@ -216,7 +216,7 @@ struct EnvironmentReader {
 
     /// A username and password alone do not create a section (CFG-513). The servers must be set in another variable or
     /// in the file.
-    private mutating func readStoreLogin(_ section: String, beside file: JSONObject) {
+    private mutating func readDCSCredentials(_ section: String, beside file: JSONObject) {
         guard tree[section]?.object != nil || file[section]?.object?.isEmpty == false else { return }
         for key in ["username", "password"] {
             if let text = variable("\(section)_\(key)".uppercased()) { set([section, key], .string(text)) }

@@ -4,15 +4,15 @@
 import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
-package enum Hindrances {
+package enum ConfigurationWarnings {
     /// `tree` is the local configuration, including environment variables.
     package static func inFile(_ tree: JSONObject) -> [String] {
         let tree = LegacyForms.rewritten(tree)
-        return [name(in: tree)].compactMap(\.self) + secrets(in: tree) + CopiedText.complaints(in: .object(tree))
+        return [nameWarning(in: tree)].compactMap(\.self) + secretWarnings(in: tree) + PasteArtifacts.warnings(in: .object(tree))
     }
 
     /// A member key ends at the next slash, so other members never see a member whose name contains one.
-    private static func name(in tree: JSONObject) -> String? {
+    private static func nameWarning(in tree: JSONObject) -> String? {
         guard let name = tree.value("name")?.pythonText, name.contains("/") else { return nil }
         let better = name.split(separator: "/").joined(separator: "-")
         return
@@ -21,7 +21,7 @@ package enum Hindrances {
     }
 
     /// Files and `echo` add a trailing newline, which then becomes part of the secret.
-    private static func secrets(in tree: JSONObject) -> [String] {
+    private static func secretWarnings(in tree: JSONObject) -> [String] {
         Schema.local.compactMap { setting in
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),
                 tree.value(setting.path)?.string?.last?.isNewline == true

@@ -9,68 +9,68 @@ package enum IgnoredSettings {
     /// methods defined in the file.
     package static func inFile(_ tree: JSONObject, dynamic: JSONObject) -> [String] {
         let methods = methods(in: tree).union(Self.methods(in: dynamic))
-        let strangers = Schema.localNames.strangers(in: tree, methods: methods).map { stranger in
-            if stranger.path == "bootstrap.users" {
+        let unknownNames = Schema.localNames.unknownNames(in: tree, methods: methods).map { unknownName in
+            if unknownName.path == "bootstrap.users" {
                 return
                     "bootstrap.users: it creates no user, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
             }
-            if Schema.dynamicByPath[stranger.path] != nil {
+            if Schema.dynamicByPath[unknownName.path] != nil {
                 return
-                    "\(stranger.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
+                    "\(unknownName.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
             }
             // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
-            let top = stranger.path.contains(".") ? [] : Schema.dynamic.compactMap(\.keys.first)
-            return line(stranger, or: KnownNames.nearest(to: stranger.path, among: top))
+            let top = unknownName.path.contains(".") ? [] : Schema.dynamic.compactMap(\.keys.first)
+            return unknownSettingWarning(unknownName, or: KnownNames.nearest(to: unknownName.path, among: top))
         }
-        let unknown = strangers + parameters(in: tree)
-        return stores(in: tree) + unknown + notYet(Schema.notYet, in: tree) + halfGroup(in: tree)
-            + (WatchdogSettings(TreeReader(tree)).complaint.map { [$0] } ?? [])
+        let unknown = unknownNames + parameterWarnings(in: tree)
+        return multipleDCSWarnings(in: tree) + unknown + unsupportedWarnings(Schema.unsupportedPaths, in: tree) + incompleteCitusWarnings(in: tree)
+            + (WatchdogSettings(SettingsReader(tree)).warning.map { [$0] } ?? [])
     }
 
     /// Returns warnings about the dynamic configuration.
-    package static func shared(_ values: JSONObject) -> [String] {
-        let strangers = Schema.dynamicNames.strangers(in: values, methods: methods(in: values)).map { stranger in
-            if Schema.localOnlyPostgres.contains(where: { stranger.path == "postgresql.\($0)" }) {
+    package static func inDynamicConfiguration(_ values: JSONObject) -> [String] {
+        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: methods(in: values)).map { unknownName in
+            if Schema.localOnlyPostgres.contains(where: { unknownName.path == "postgresql.\($0)" }) {
                 return
-                    "\(stranger.path): it only counts in a member's own file and is ignored in what the cluster shares"
+                    "\(unknownName.path): it only counts in a member's own file and is ignored in what the cluster shares"
             }
-            return line(stranger, or: nil)
+            return unknownSettingWarning(unknownName, or: nil)
         }
-        return strangers + parameters(in: values) + notYet(Schema.notYet, in: values)
+        return unknownNames + parameterWarnings(in: values) + unsupportedWarnings(Schema.unsupportedPaths, in: values)
     }
 
     /// Extensions and newer PostgreSQL versions have their own parameters, so only a name that resembles a known one is
     /// reported as a typo.
-    private static func parameters(in tree: JSONObject) -> [String] {
+    private static func parameterWarnings(in tree: JSONObject) -> [String] {
         (tree.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, _ in
             let lowered = name.lowercased()
             guard !lowered.contains("."), !Schema.parameterNames.contains(lowered),
                 let meant = KnownNames.nearest(
-                    to: lowered, among: Schema.parameterNames, slips: lowered.count < 8 ? 1 : 2)
+                    to: lowered, among: Schema.parameterNames, maximumDistance: lowered.count < 8 ? 1 : 2)
             else { return nil }
             return "postgresql.parameters.\(name): no such parameter of PostgreSQL is known; is \(meant) meant?"
         }
     }
 
-    private static func line(_ stranger: KnownNames.Stranger, or other: String?) -> String {
-        let meant = (stranger.nearest ?? other).map { "; is \($0) meant?" } ?? ""
-        return "\(stranger.path): there is no such setting, it is ignored\(meant)"
+    private static func unknownSettingWarning(_ unknownName: KnownNames.UnknownName, or other: String?) -> String {
+        let meant = (unknownName.nearest ?? other).map { "; is \($0) meant?" } ?? ""
+        return "\(unknownName.path): there is no such setting, it is ignored\(meant)"
     }
 
-    private static func notYet(_ paths: [String], in tree: JSONObject) -> [String] {
+    private static func unsupportedWarnings(_ paths: [String], in tree: JSONObject) -> [String] {
         paths.compactMap { path in
             tree.value(path) == nil
                 ? nil : "\(path): Patroni has this setting, this version has not yet; it is ignored"
         }
     }
 
-    private static func halfGroup(in tree: JSONObject) -> [String] {
+    private static func incompleteCitusWarnings(in tree: JSONObject) -> [String] {
         if tree.value("citus.database") == nil || tree.value("citus.group") != nil { return [] }
         return ["citus.database is set, but citus.group is not: this is no Citus cluster"]
     }
 
-    private static func stores(in tree: JSONObject) -> [String] {
-        let all = (Schema.availableStores + Schema.missingStores).filter { tree[$0]?.isFalsy == false }
+    private static func multipleDCSWarnings(in tree: JSONObject) -> [String] {
+        let all = (Schema.supportedDCSTypes + Schema.unsupportedDCSTypes).filter { tree[$0]?.isFalsy == false }
         guard let used = all.first, all.count > 1 else { return [] }
         return [
             "\(used) is the store, \(all.dropFirst().joined(separator: " and ")) beside it is ignored: there is only one"
@@ -83,6 +83,6 @@ package enum IgnoredSettings {
             "postgresql.create_replica_methods", "postgresql.create_replica_method",
             "standby_cluster.create_replica_methods", "bootstrap.method",
         ]
-        return Set(paths.compactMap { tree.value($0).flatMap(Setting.texts) }.joined())
+        return Set(paths.compactMap { tree.value($0).flatMap(Setting.strings) }.joined())
     }
 }

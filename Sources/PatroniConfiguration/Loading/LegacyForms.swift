@@ -6,17 +6,17 @@ enum LegacyForms {
     /// Returns the same configuration in its current form.
     static func rewritten(_ tree: JSONObject) -> JSONObject {
         var tree = tree
-        for section in ["restapi", "ctl"] { rewriteLogin(of: section, in: &tree) }
+        for section in ["restapi", "ctl"] { rewriteCredentials(of: section, in: &tree) }
         if let exhibitor = tree.value("zookeeper.exhibitor") {
             tree["exhibitor"] = exhibitor
             tree["zookeeper"] = nil
         }
         for section in ["etcd", "etcd3"] {
-            guard var store = tree[section]?.object, store["srv"] == nil,
-                let domain = store["discovery_srv"] ?? store["srv_domain"]
+            guard var dcs = tree[section]?.object, dcs["srv"] == nil,
+                let domain = dcs["discovery_srv"] ?? dcs["srv_domain"]
             else { continue }
-            store["srv"] = domain
-            tree[section] = .object(store)
+            dcs["srv"] = domain
+            tree[section] = .object(dcs)
         }
         guard var postgres = tree["postgresql"]?.object else { return tree }
         if tree["name"] == nil, let name = postgres["name"] { tree["name"] = name }
@@ -36,7 +36,7 @@ enum LegacyForms {
     }
 
     /// Converts the legacy form `auth: user:password` (CFG-027).
-    private static func rewriteLogin(of section: String, in tree: inout JSONObject) {
+    private static func rewriteCredentials(of section: String, in tree: inout JSONObject) {
         guard var settings = tree[section]?.object, settings["authentication"] == nil, let text = settings["auth"]
         else { return }
         let parts = (text.string ?? "").split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)

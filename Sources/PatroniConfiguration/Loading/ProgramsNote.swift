@@ -8,36 +8,36 @@ import SystemPackage
 /// The file `DATA_DIR.bin_dir`, two lines of YAML next to the data directory. The upgrade does not edit the local
 /// configuration file, which often belongs to root or to another tool. The override ends as soon as an administrator
 /// changes `bin_dir` in that file.
-package struct ProgramsNote: Sendable, Hashable {
+package struct BinDirectoryOverride: Sendable, Hashable {
     /// The `bin_dir` in the configuration.
     package var configured: FilePath
     /// The directory that is used instead.
-    package var folder: FilePath
+    package var directory: FilePath
 
-    package init(configured: FilePath, folder: FilePath) {
+    package init(configured: FilePath, directory: FilePath) {
         self.configured = configured
-        self.folder = folder
+        self.directory = directory
     }
 
     package static func path(_ dataDirectory: FilePath) -> FilePath { dataDirectory.appendingSuffix(".bin_dir") }
 
     /// Returns nil if there is no readable override file. This call blocks.
-    package static func read(_ dataDirectory: FilePath) -> ProgramsNote? {
+    package static func read(_ dataDirectory: FilePath) -> BinDirectoryOverride? {
         guard let bytes = try? FileReading.bytes(path(dataDirectory), limit: 1 << 16),
-            let note = try? YAML.parse(bytes, source: path(dataDirectory).string), let folder = note["bin_dir"]?.string
+            let note = try? YAML.parse(bytes, source: path(dataDirectory).string), let directory = note["bin_dir"]?.string
         else { return nil }
-        return ProgramsNote(configured: FilePath(note["instead_of"]?.string ?? ""), folder: FilePath(folder))
+        return BinDirectoryOverride(configured: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
     }
 
     /// Records that the binaries in the first directory replace those in `current`. This call blocks.
-    package static func write(_ folder: FilePath, insteadOf current: FilePath, for dataDirectory: FilePath)
+    package static func write(_ directory: FilePath, insteadOf current: FilePath, for dataDirectory: FilePath)
         throws(FileError)
     {
         // After a second upgrade, the configuration might still point to the binaries from before the first one.
         let last = read(dataDirectory)
-        let configured = last?.folder == current ? last?.configured ?? current : current
+        let configured = last?.directory == current ? last?.configured ?? current : current
         try AtomicFile.write(
-            path(dataDirectory), ProgramsNote(configured: configured, folder: folder).text, mode: 0o644)
+            path(dataDirectory), BinDirectoryOverride(configured: configured, directory: directory).text, mode: 0o644)
     }
 
     var text: String {
@@ -45,7 +45,7 @@ package struct ProgramsNote: Sendable, Hashable {
         # PostgreSQL was upgraded. While the configuration names the first folder as bin_dir, the second one counts.
         # When the new one stands there, this file may be deleted.
         instead_of: \(JSON.string(configured.string).text())
-        bin_dir: \(JSON.string(folder.string).text())
+        bin_dir: \(JSON.string(directory.string).text())
 
         """
     }
@@ -54,16 +54,16 @@ package struct ProgramsNote: Sendable, Hashable {
 extension LocalConfiguration {
     /// Applies the `bin_dir` override, if any. This call blocks. patronictl runs no PostgreSQL binaries and suppresses
     /// the warning.
-    mutating func followUpgrade(tells: Bool) {
-        func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : ProcessPlace.here.absolute(text) }
+    mutating func applyBinDirectoryOverride(warns: Bool) {
+        func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
-            let note = ProgramsNote.read(data),
+            let note = BinDirectoryOverride.read(data),
             normalized(note.configured.string) == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
         else { return }
-        values.set(.string(note.folder.string), at: ["postgresql", "bin_dir"])
-        if !tells { return }
+        values.set(.string(note.directory.string), at: ["postgresql", "bin_dir"])
+        if !warns { return }
         warnings.append(
-            "postgresql.bin_dir is from before the last upgrade: \(note.folder) counts, as \(ProgramsNote.path(data)) says"
+            "postgresql.bin_dir is from before the last upgrade: \(note.directory) counts, as \(BinDirectoryOverride.path(data)) says"
         )
     }
 }

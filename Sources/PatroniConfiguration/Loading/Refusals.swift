@@ -5,16 +5,16 @@ import PatroniSupport
 
 /// Each of these checks finds a setting that appears to enable a protection or a restore but would silently have no
 /// effect.
-enum Refusals {
+enum SafetyChecks {
     /// Returns one line for each problem, with its remedy.
     static func problems(in tree: JSONObject) -> [String] {
-        halfLogins(in: tree) + misspelt(in: tree)
-            + [certificates(in: tree), method(in: tree), watchdog(in: tree)].compactMap(\.self)
+        incompleteCredentials(in: tree) + misspelledAccessControls(in: tree)
+            + [clientVerificationWithoutTLS(in: tree), bootstrapMethodWithoutCommand(in: tree), unusableWatchdog(in: tree)].compactMap(\.self)
     }
 
     /// Credentials protect nothing if the username or password is missing, misspelled or null (such as an undefined
     /// template variable).
-    static func halfLogins(in tree: JSONObject) -> [String] {
+    static func incompleteCredentials(in tree: JSONObject) -> [String] {
         ["restapi", "ctl"].compactMap { section in
             let path = "\(section).authentication"
             guard let login = tree[section]?.object?["authentication"] else { return nil }
@@ -31,10 +31,10 @@ enum Refusals {
     }
 
     /// An unknown name is normally only a warning, but a misspelled access control setting would admit every client.
-    private static func misspelt(in tree: JSONObject) -> [String] {
+    private static func misspelledAccessControls(in tree: JSONObject) -> [String] {
         let guards = ["authentication", "allowlist", "allowlist_include_members", "verify_client"]
         guard let section = tree["restapi"]?.object else { return [] }
-        return Schema.localNames.strangers(in: ["restapi": .object(section)], methods: []).compactMap { stranger in
+        return Schema.localNames.unknownNames(in: ["restapi": .object(section)], methods: []).compactMap { stranger in
             guard let meant = stranger.nearest, guards.contains(meant), section[meant] == nil else { return nil }
             return "\(stranger.path): there is no such setting; write restapi.\(meant), or it keeps no client out"
         }
@@ -42,8 +42,8 @@ enum Refusals {
 
     /// Clients send no certificate over plain HTTP. The setting is harmless if a password or an allowlist also protects
     /// the API.
-    private static func certificates(in tree: JSONObject) -> String? {
-        let reader = TreeReader(tree)
+    private static func clientVerificationWithoutTLS(in tree: JSONObject) -> String? {
+        let reader = SettingsReader(tree)
         let mode = reader.text("restapi.verify_client")?.lowercased() ?? "none"
         guard mode != "none", let listen = reader.address("restapi.listen"),
             RestAPISettings(reader, listen: listen).isOpenToAll
@@ -53,8 +53,8 @@ enum Refusals {
     }
 
     /// A custom bootstrap method indicates a restore, so an empty cluster must not be created instead (CFG-124).
-    private static func method(in tree: JSONObject) -> String? {
-        guard let method = TreeReader(tree).nonEmpty("bootstrap.method"), method != "initdb" else { return nil }
+    private static func bootstrapMethodWithoutCommand(in tree: JSONObject) -> String? {
+        guard let method = SettingsReader(tree).nonEmpty("bootstrap.method"), method != "initdb" else { return nil }
         if tree.value("bootstrap")?[method]?["command"]?.string?.isEmpty == false { return nil }
         return
             "bootstrap.method is '\(method)', but bootstrap.\(method).command is not set: a new cluster would be empty "
@@ -62,8 +62,8 @@ enum Refusals {
     }
 
     /// A required watchdog that cannot work is rejected, as in Patroni (HA-009, HA-300).
-    private static func watchdog(in tree: JSONObject) -> String? {
-        let watchdog = WatchdogSettings(TreeReader(tree))
+    private static func unusableWatchdog(in tree: JSONObject) -> String? {
+        let watchdog = WatchdogSettings(SettingsReader(tree))
         guard watchdog.mode == .required, case .unknown(let driver) = watchdog.driver else { return nil }
         return "watchdog.mode is 'required', but there is no watchdog.driver '\(driver)': remove watchdog.driver"
     }

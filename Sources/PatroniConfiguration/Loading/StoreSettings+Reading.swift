@@ -4,17 +4,17 @@ import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
-extension StoreSettings {
+extension DCSSettings {
     /// Whether `tree` has a DCS section, valid or not.
     package static func isConfigured(in tree: JSONObject) -> Bool {
-        (Schema.availableStores + Schema.missingStores).contains { tree[$0]?.isFalsy == false }
+        (Schema.supportedDCSTypes + Schema.unsupportedDCSTypes).contains { tree[$0]?.isFalsy == false }
     }
 
     /// Uses the first supported DCS section. A section that only Patroni supports is an error if there is no other.
     package init(tree: JSONObject) throws(ConfigurationError) {
-        let available = Schema.availableStores.joined(separator: ", ")
-        guard let kind = Schema.availableStores.first(where: { tree[$0]?.isFalsy == false }) else {
-            let missing = Schema.missingStores.filter { tree[$0]?.isFalsy == false }
+        let available = Schema.supportedDCSTypes.joined(separator: ", ")
+        guard let kind = Schema.supportedDCSTypes.first(where: { tree[$0]?.isFalsy == false }) else {
+            let missing = Schema.unsupportedDCSTypes.filter { tree[$0]?.isFalsy == false }
             if missing.isEmpty {
                 throw ConfigurationError("no section of a configuration store found, expected one of \(available)")
             }
@@ -23,7 +23,7 @@ extension StoreSettings {
                     + " For members that are all on one machine it is embedded; docs/migration.md tells how to move a cluster"
             )
         }
-        try Self.refuseTwoTruths(tree, kind)
+        try Self.rejectAmbiguousDCS(tree, kind)
         let problems = Schema.problems(
             in: tree,
             settings: (Schema.stores + Schema.kubernetes).filter { $0.path.hasPrefix(kind + ".") || $0.path == kind })
@@ -31,7 +31,7 @@ extension StoreSettings {
         guard tree[kind]?.object != nil else {
             throw ConfigurationError("\(kind): expected names with values")
         }
-        let reader = TreeReader(tree)
+        let reader = SettingsReader(tree)
         switch kind {
         case "embedded":
             guard let path = reader.path("embedded.path") else {
@@ -49,27 +49,27 @@ extension StoreSettings {
 
     /// Returns the settings of all other DCS sections. An invalid section is omitted, because no cluster can have used
     /// it.
-    static func unused(in tree: JSONObject) -> [StoreSettings] {
-        let sections = Schema.availableStores.filter { tree[$0]?.isFalsy == false }
+    static func unused(in tree: JSONObject) -> [DCSSettings] {
+        let sections = Schema.supportedDCSTypes.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
             var alone = tree
-            for other in Schema.availableStores + Schema.missingStores where other != section { alone[other] = nil }
-            return try? StoreSettings(tree: alone)
+            for other in Schema.supportedDCSTypes + Schema.unsupportedDCSTypes where other != section { alone[other] = nil }
+            return try? DCSSettings(tree: alone)
         }
     }
 
     /// Rejects an ambiguous DCS configuration. Members that watch different leader keys, or another group's key, would
     /// cause split-brain.
-    private static func refuseTwoTruths(_ tree: JSONObject, _ kind: String) throws(ConfigurationError) {
+    private static func rejectAmbiguousDCS(_ tree: JSONObject, _ kind: String) throws(ConfigurationError) {
         // Patroni uses the first section in alphabetical order, even an empty one, and it does not support `embedded`.
-        let others = (Schema.missingStores + Schema.availableStores).filter { $0 != "embedded" }.sorted()
+        let others = (Schema.unsupportedDCSTypes + Schema.supportedDCSTypes).filter { $0 != "embedded" }.sorted()
         if kind != "embedded", let other = others.first(where: { tree[$0] != nil && $0 < kind }) {
             throw ConfigurationError(
                 "\(other) and \(kind) are both there, and Patroni would use \(other): members with different stores would each"
                     + " have a primary. Remove the section that is not used")
         }
         // Patroni ignores such a section, which would merge all groups into one cluster.
-        if let group = tree.value("citus.group"), CitusSettings(TreeReader(tree)) == nil {
+        if let group = tree.value("citus.group"), CitusSettings(SettingsReader(tree)) == nil {
             throw ConfigurationError(
                 "citus.group is \(group.pythonText), but citus.database is not set: without both there are no groups, and all"
                     + " members would share one leader key. Set citus.database, or remove citus")
@@ -78,8 +78,8 @@ extension StoreSettings {
 }
 
 extension Etcd3Settings {
-    init(_ reader: TreeReader, _ section: String) throws(ConfigurationError) {
-        let defaultPort = reader.whole("\(section).port") ?? 2379
+    init(_ reader: SettingsReader, _ section: String) throws(ConfigurationError) {
+        let defaultPort = reader.integer("\(section).port") ?? 2379
         self.init(endpoints: [])
         usesTLS = reader.text("\(section).protocol")?.lowercased() == "https"
         credentials = reader.credentials(section)
@@ -101,7 +101,7 @@ extension Etcd3Settings {
         if endpoints.isEmpty, discovery == nil {
             throw ConfigurationError("\(section): no server is named, expected host, hosts, url, srv or proxy")
         }
-        tls.authorities = reader.path("\(section).cacert")
+        tls.caFile = reader.path("\(section).cacert")
         tls.identity = reader.identity("\(section).cert", key: "\(section).key")
     }
 
@@ -123,7 +123,7 @@ extension Etcd3Settings {
     private mutating func read(
         url text: String, setting: String, password: String?, defaultPort: Int
     ) throws(ConfigurationError) {
-        let wanted = "\(setting): '\(text)' is not allowed, expected http(s)://[user:password@]host[:port]"
+        let message = "\(setting): '\(text)' is not allowed, expected http(s)://[user:password@]host[:port]"
         var rest: Substring
         if text.hasPrefix("https://") {
             usesTLS = true
@@ -132,7 +132,7 @@ extension Etcd3Settings {
             usesTLS = false
             rest = text.dropFirst("http://".count)
         } else {
-            throw ConfigurationError(wanted)
+            throw ConfigurationError(message)
         }
         if let slash = rest.firstIndex(of: "/") { rest = rest[..<slash] }
         if let at = rest.lastIndex(of: "@") {
@@ -144,7 +144,7 @@ extension Etcd3Settings {
             rest = rest[rest.index(after: at)...]
         }
         guard let split = Address.split(String(rest), defaultPort: defaultPort), !split.host.isEmpty else {
-            throw ConfigurationError(wanted)
+            throw ConfigurationError(message)
         }
         endpoints = [Endpoint(host: split.host, port: split.port)]
     }

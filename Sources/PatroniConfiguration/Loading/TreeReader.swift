@@ -6,7 +6,7 @@ import SystemPackage
 
 /// Reads settings by path. The tree has been validated against the schema, so a value that cannot be converted is a
 /// programming error and is treated as missing.
-struct TreeReader {
+struct SettingsReader {
     let tree: JSONObject
     var settings = Schema.localByPath
 
@@ -18,8 +18,8 @@ struct TreeReader {
     /// Returns the configured value, or the default.
     func value(_ path: String) -> JSON? {
         guard let setting = settings[path] else { preconditionFailure("\(path) is not declared in the schema") }
-        if case .found(let value) = tree.look(at: setting.keys) { return value }
-        return setting.fallback
+        if case .found(let value) = tree.lookUp(setting.keys) { return value }
+        return setting.defaultValue
     }
 
     func text(_ path: String) -> String? {
@@ -44,22 +44,22 @@ struct TreeReader {
 
     /// Returns the configured value if it can be converted, and the default otherwise.
     private func converted<Value>(_ path: String, _ convert: (JSON) -> Value?) -> Value? {
-        value(path).flatMap(convert) ?? settings[path]?.fallback.flatMap(convert)
+        value(path).flatMap(convert) ?? settings[path]?.defaultValue.flatMap(convert)
     }
 
-    func flag(_ path: String) -> Bool { converted(path, Tags.truth) ?? false }
+    func flag(_ path: String) -> Bool { converted(path, Tags.parseBoolean) ?? false }
 
-    func whole(_ path: String) -> Int? {
-        guard case .whole(_, let unit)? = settings[path]?.kind else { return nil }
-        return converted(path) { SettingNumber.whole($0, unit: unit) }.map { Int(clamping: $0) }
+    func integer(_ path: String) -> Int? {
+        guard case .integer(_, let unit)? = settings[path]?.kind else { return nil }
+        return converted(path) { SettingNumber.integer($0, unit: unit) }.map { Int(clamping: $0) }
     }
 
-    func list(_ path: String) -> [String]? { value(path).flatMap(Setting.texts) }
+    func list(_ path: String) -> [String]? { value(path).flatMap(Setting.strings) }
     func lines(_ path: String) -> [String]? { value(path)?.array?.map(\.pythonText) }
     func table(_ path: String) -> JSONObject { value(path)?.object ?? JSONObject() }
     func options(_ path: String) -> [ToolOption] { value(path).flatMap(ToolOption.read) ?? [] }
 
-    func texts(in path: String) -> [(name: String, value: String)] {
+    func stringPairs(in path: String) -> [(name: String, value: String)] {
         table(path).pairs.map { ($0.key, $0.value.pythonText) }
     }
 

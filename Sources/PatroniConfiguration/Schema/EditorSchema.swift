@@ -19,11 +19,11 @@ package enum EditorSchema {
         for setting in Schema.dynamic {
             root.add(["bootstrap", "dcs"] + setting.keys, property(setting), isDeclared: true)
         }
-        for path in Schema.notYet + Schema.oldForms { root.add(keys(path), [:], isDeclared: true) }
-        for path in Schema.notYet + Array(Schema.renamedDynamic.values).sorted() {
+        for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(keys(path), [:], isDeclared: true) }
+        for path in Schema.unsupportedPaths + Array(Schema.legacyDynamicNames.values).sorted() {
             root.add(["bootstrap", "dcs"] + keys(path), [:], isDeclared: true)
         }
-        for store in Schema.missingStores { root.add([store], ["type": "object"], isDeclared: true) }
+        for dcs in Schema.unsupportedDCSTypes { root.add([dcs], ["type": "object"], isDeclared: true) }
         // Add the names that Patroni validates in otherwise free-form mappings: tags and PostgreSQL parameters.
         let checks = SpecialChecks([:])
         for section in CheckedSection.all where !section.path.isEmpty {
@@ -38,33 +38,33 @@ package enum EditorSchema {
         document.apply(patch: root.json(at: ""))
         // Allow keys that only define YAML anchors.
         document["patternProperties"] = ["^(x-|_|\\.)": [:]]
-        return lines(.object(document), indent: "") + "\n"
+        return formatted(.object(document), indent: "") + "\n"
     }
 
     private static func keys(_ path: String) -> ArraySlice<String> { path.split(separator: ".").map(String.init)[...] }
 
     /// A mapping and the keys that it can contain.
     private struct Section {
-        var own = JSONObject()
+        var schema = JSONObject()
         var names: [String] = []
-        var parts: [String: Section] = [:]
+        var children: [String: Section] = [:]
         /// Whether the mapping has declared settings, which makes any other key an error.
         var isClosed = false
 
         /// Existing entries are kept.
         mutating func add(_ keys: ArraySlice<String>, _ property: JSONObject, isDeclared: Bool) {
             guard let key = keys.first else {
-                if own.isEmpty { own = property }
+                if schema.isEmpty { schema = property }
                 return
             }
-            if parts[key] == nil { names.append(key) }
+            if children[key] == nil { names.append(key) }
             isClosed = isClosed || isDeclared
-            parts[key, default: Section()].add(keys.dropFirst(), property, isDeclared: isDeclared)
+            children[key, default: Section()].add(keys.dropFirst(), property, isDeclared: isDeclared)
         }
 
         func json(at path: String) -> JSONObject {
-            if names.isEmpty { return own }
-            var result = own
+            if names.isEmpty { return schema }
+            var result = schema
             result["type"] = "object"
             if isClosed {
                 // Replica creation and bootstrap methods can have any name.
@@ -73,16 +73,16 @@ package enum EditorSchema {
             }
             let prefix = path.isEmpty ? "" : path + "."
             result["properties"] = .object(
-                JSONObject(names.map { ($0, .object(parts[$0]?.json(at: prefix + $0) ?? [:])) }))
+                JSONObject(names.map { ($0, .object(children[$0]?.json(at: prefix + $0) ?? [:])) }))
             return result
         }
     }
 
     private static func property(_ setting: Setting) -> JSONObject {
-        var property = self.property(setting.kind, isText: setting.place != .local)
+        var property = self.property(setting.kind, isText: setting.location != .local)
         property["description"] = .string(
             setting.help + (setting.environment.first.map { " Variable: PATRONI_\($0)." } ?? ""))
-        property["default"] = setting.fallback
+        property["default"] = setting.defaultValue
         return property
     }
 
@@ -91,7 +91,7 @@ package enum EditorSchema {
         case .text, .address, .addresses: return ["type": "string"]
         // Editors parse YAML 1.2, in which `on` is a string.
         case .flag: return ["enum": [true, false, "on", "off", "yes", "no"]]
-        case .whole(let range, _): return whole(range, isText: isText)
+        case .integer(let range, _): return integerProperty(range, isText: isText)
         case .choice(let words):
             let flags: [JSON] = words.contains("on") || words.contains("off") ? [true, false] : []
             return ["enum": .array(flags + words.map(JSON.string))]
@@ -104,19 +104,19 @@ package enum EditorSchema {
         }
     }
 
-    private static func property(_ check: Check) -> JSONObject {
+    private static func property(_ check: ValueCheck) -> JSONObject {
         switch check {
         case .string: ["type": "string"]
         case .boolean: property(.flag, isText: false)
         case .dictionary: ["type": "object"]
-        case .integer(let range, let isText, _): whole(range, isText: isText)
+        case .integer(let range, let isText, _): integerProperty(range, isText: isText)
         case .word(let words, _): ["enum": .array(words.map(JSON.string))]
         case .list, .oneOrMore: ["type": ["array", "string"]]
-        case .either, .fields, .rule, .asks: [:]
+        case .either, .fields, .rule, .hostCheck: [:]
         }
     }
 
-    private static func whole(_ range: ClosedRange<Int64>, isText: Bool) -> JSONObject {
+    private static func integerProperty(_ range: ClosedRange<Int64>, isText: Bool) -> JSONObject {
         var property: JSONObject = ["type": isText ? ["integer", "string"] : "integer"]
         if range.lowerBound > .min { property["minimum"] = .int(range.lowerBound) }
         if range.upperBound < Int64(Int32.max) { property["maximum"] = .int(range.upperBound) }
@@ -124,12 +124,12 @@ package enum EditorSchema {
     }
 
     /// Formats JSON with one line per entry for mappings that contain other mappings.
-    private static func lines(_ value: JSON, indent: String) -> String {
+    private static func formatted(_ value: JSON, indent: String) -> String {
         guard let table = value.object, table.pairs.contains(where: { $0.value.object?.isEmpty == false }) else {
             return value.text()
         }
         let inner = table.pairs.map { key, value in
-            "\(indent)  \(JSON.string(key).text()): \(lines(value, indent: indent + "  "))"
+            "\(indent)  \(JSON.string(key).text()): \(formatted(value, indent: indent + "  "))"
         }
         return "{\n" + inner.joined(separator: ",\n") + "\n\(indent)}"
     }

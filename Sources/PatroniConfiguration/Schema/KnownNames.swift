@@ -20,7 +20,7 @@ struct KnownNames: Sendable {
         self.sections = sections
     }
 
-    struct Stranger: Sendable, Hashable {
+    struct UnknownName: Sendable, Hashable {
         /// The dotted path from the root.
         var path: String
         /// The most similar valid name in the same section.
@@ -29,24 +29,24 @@ struct KnownNames: Sendable {
 
     /// Returns the outermost unknown names. `methods` are the replica creation and bootstrap methods that the
     /// configuration refers to, whose sections accept any key.
-    func strangers(in table: JSONObject, methods: Set<String>, at section: String = "") -> [Stranger] {
+    func unknownNames(in table: JSONObject, methods: Set<String>, at section: String = "") -> [UnknownName] {
         guard let names = sections[section] else { return [] }
-        return table.pairs.flatMap { name, value -> [Stranger] in
+        return table.pairs.flatMap { name, value -> [UnknownName] in
             let path = section.isEmpty ? name : "\(section).\(name)"
             if names.contains(name) {
-                return value.object.map { strangers(in: $0, methods: methods, at: path) } ?? []
+                return value.object.map { unknownNames(in: $0, methods: methods, at: path) } ?? []
             }
             // Ignore keys that only define YAML anchors.
             if name.hasPrefix("x-") || name.hasPrefix("_") || name.hasPrefix(".") { return [] }
             let isMethod = methods.contains(name) || value.object?["command"] != nil
             if isMethod, ["postgresql", "bootstrap"].contains(section) { return [] }
-            return [Stranger(path: path, nearest: Self.nearest(to: name, among: names))]
+            return [UnknownName(path: path, nearest: Self.nearest(to: name, among: names))]
         }
     }
 
     /// Returns the name with the smallest edit distance, if that distance is small enough for a typo.
-    static func nearest(to name: String, among names: some Sequence<String>, slips: Int? = nil) -> String? {
-        let slips = slips ?? 1 + name.count / 5
+    static func nearest(to name: String, among names: some Sequence<String>, maximumDistance: Int? = nil) -> String? {
+        let slips = maximumDistance ?? 1 + name.count / 5
         let distances = names.map { (name: $0, distance: distance(Array(name), Array($0))) }
         return distances.filter { $0.distance <= slips }.min { ($0.distance, $0.name) < ($1.distance, $1.name) }?.name
     }

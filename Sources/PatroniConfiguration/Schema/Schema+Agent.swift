@@ -19,7 +19,7 @@ extension Schema {
             "thread_stack_size", .anything, .restart, env: "THREAD_STACK_SIZE",
             help: "Accepted for compatibility: there is no such pool here."),
         Setting(
-            "citus.group", .whole(0...Int64(Int32.max)), .restart, env: "CITUS_GROUP",
+            "citus.group", .integer(0...Int64(Int32.max)), .restart, env: "CITUS_GROUP",
             help: "Which part of a Citus cluster this member belongs to: 0 is the coordinator, all others are workers."),
         Setting(
             "citus.database", .text, .restart, env: "CITUS_DATABASE", help: "The database that Citus is in."),
@@ -47,16 +47,16 @@ extension Schema {
         Setting(
             "log.static_fields", .table, env: "LOG_STATIC_FIELDS", help: "Fields added to every line of the json type."),
         Setting(
-            "log.max_queue_size", .whole(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
+            "log.max_queue_size", .integer(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
             help: "How many lines may wait to be written; 0 or less: no limit."),
         Setting(
             "log.dir", .text, env: "LOG_DIR", help: "Folder of patroni.log; without it lines go to standard error."),
-        Setting("log.mode", .whole(0...511), env: "LOG_MODE", help: "Permissions of the log file."),
+        Setting("log.mode", .integer(0...511), env: "LOG_MODE", help: "Permissions of the log file."),
         Setting(
-            "log.file_size", .whole(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
+            "log.file_size", .integer(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
             help: "How large patroni.log gets before the next one begins; 0 or less: no rotation."),
         Setting(
-            "log.file_num", .whole(.min ... .max), default: 4, env: "LOG_FILE_NUM",
+            "log.file_num", .integer(.min ... .max), default: 4, env: "LOG_FILE_NUM",
             help: "How many old log files are kept; less than 0: no rotation."),
         Setting("log.loggers", .table, env: "LOG_LOGGERS", help: "Levels of single loggers."),
         Setting(
@@ -78,7 +78,7 @@ extension Schema {
             "watchdog.device", .text, default: "/dev/watchdog", env: "WATCHDOG_DEVICE",
             help: "The device; this user must be allowed to write to it."),
         Setting(
-            "watchdog.safety_margin", .whole(-1...Int64.max, unit: "s"), default: 5,
+            "watchdog.safety_margin", .integer(-1...Int64.max, unit: "s"), default: 5,
             env: "WATCHDOG_SAFETY_MARGIN",
             help: "The device's timeout is ttl less so many seconds; -1: half of ttl."),
         Setting(
@@ -99,7 +99,7 @@ extension Schema {
             "flight_record.path", .text, .restart, env: "FLIGHT_RECORD_PATH",
             help: "The file; default: patroni.flight.jsonl in log.dir, else data_dir with .flight.jsonl behind it."),
         Setting(
-            "flight_record.size", .whole(65_536...Int64.max, unit: "B"), default: 10_000_000, .restart,
+            "flight_record.size", .integer(65_536...Int64.max, unit: "B"), default: 10_000_000, .restart,
             env: "FLIGHT_RECORD_SIZE",
             help: "How large the file gets before it becomes the one older file that is kept."
         ),
@@ -135,7 +135,7 @@ extension Schema {
             "restapi.https_extra_headers", .table, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
             help: "Headers of every answer over TLS; they win over http_extra_headers."),
         Setting(
-            "restapi.request_queue_size", .whole(0...Int64.max), .restart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
+            "restapi.request_queue_size", .integer(0...Int64.max), .restart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
             help: "How many connections may wait to be accepted; default: as many as the system allows."),
         Setting(
             "restapi.thread_pool_size", .anything, .restart,

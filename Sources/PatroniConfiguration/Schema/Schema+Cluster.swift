@@ -9,7 +9,7 @@ extension Schema {
                 "embedded.path", .text, .restart, env: "EMBEDDED_PATH",
                 help: "The store's file, shared by the members on this machine."),
             Setting("consul.host", .address(defaultPort: 8500), .restart, env: "CONSUL_HOST", help: "Consul's agent."),
-            Setting("consul.port", .whole(1...65535), default: 8500, .restart, env: "CONSUL_PORT", help: "Its port."),
+            Setting("consul.port", .integer(1...65535), default: 8500, .restart, env: "CONSUL_PORT", help: "Its port."),
             Setting("consul.url", .text, .restart, env: "CONSUL_URL", help: "Consul's agent as a URL."),
             Setting(
                 "consul.scheme", .choice(["http", "https"]), default: "http", .restart, env: "CONSUL_SCHEME",
@@ -45,10 +45,10 @@ extension Schema {
                 help: "ZooKeeper's servers; behind the last one the path below which everything is."),
             Setting("exhibitor.hosts", .list, .restart, env: "EXHIBITOR_HOSTS", help: "Where Exhibitor runs."),
             Setting(
-                "exhibitor.port", .whole(1...65535), .restart, env: "EXHIBITOR_PORT",
+                "exhibitor.port", .integer(1...65535), .restart, env: "EXHIBITOR_PORT",
                 help: "The port of its REST API."),
             Setting(
-                "exhibitor.poll_interval", .whole(1...Int64.max, unit: "s"), default: 300, .restart,
+                "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .restart,
                 help: "How often it is asked for ZooKeeper's servers."),
         ] + zookeeper("zookeeper", "ZOOKEEPER") + zookeeper("exhibitor", "EXHIBITOR")
 
@@ -87,7 +87,7 @@ extension Schema {
                 "\(section).host", .address(defaultPort: 2379), .restart, env: "\(variables)_HOST",
                 help: "One etcd server."),
             Setting(
-                "\(section).port", .whole(1...65535), default: 2379, .restart, env: "\(variables)_PORT",
+                "\(section).port", .integer(1...65535), default: 2379, .restart, env: "\(variables)_PORT",
                 help: "Its port."),
             Setting("\(section).hosts", .list, .restart, env: "\(variables)_HOSTS", help: "Several etcd servers."),
             Setting("\(section).url", .text, .restart, env: "\(variables)_URL", help: "One etcd server as a URL."),
@@ -119,13 +119,13 @@ extension Schema {
     private static func seconds(
         _ path: String, _ range: ClosedRange<Int64>, _ fallback: Int64, _ help: String
     ) -> Setting {
-        Setting(path, .whole(range, unit: "s"), default: .int(fallback), in: .dynamic, .nextTurn, help: help)
+        Setting(path, .integer(range, unit: "s"), default: .int(fallback), in: .dynamic, .nextCycle, help: help)
     }
 
     private static func dynamic(_ path: String, _ kind: Setting.Kind, _ fallback: JSON? = nil, _ help: String)
         -> Setting
     {
-        Setting(path, kind, default: fallback, in: .dynamic, .nextTurn, help: help)
+        Setting(path, kind, default: fallback, in: .dynamic, .nextCycle, help: help)
     }
 
     private static let anySeconds = Int64(0)...Int64.max
@@ -135,12 +135,12 @@ extension Schema {
         seconds("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
         seconds("retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
         dynamic(
-            "maximum_lag_on_failover", .whole(0...Int64.max, unit: "B"), 1_048_576,
+            "maximum_lag_on_failover", .integer(0...Int64.max, unit: "B"), 1_048_576,
             "A member further behind does not take over, in bytes."),
         dynamic(
-            "maximum_lag_on_syncnode", .whole(-1...Int64.max, unit: "B"), -1,
+            "maximum_lag_on_syncnode", .integer(-1...Int64.max, unit: "B"), -1,
             "A standby further behind is not synchronous."),
-        dynamic("max_timelines_history", .whole(0...Int64.max), 0, "Rows of history kept; 0: all."),
+        dynamic("max_timelines_history", .integer(0...Int64.max), 0, "Rows of history kept; 0: all."),
         dynamic(
             "check_timeline", .flag, false,
             "A member on an older or unknown timeline is no candidate for a switchover either; on its own one on an older timeline never takes over."
@@ -151,13 +151,13 @@ extension Schema {
             "synchronous_mode", .choice(["off", "on", "quorum", "false", "true", "no", "yes", "0", "1"]), false,
             "Whether commits wait for standbys: off, on or quorum."),
         dynamic("synchronous_mode_strict", .flag, false, "Commits wait even when no standby is there."),
-        dynamic("synchronous_node_count", .whole(0...Int64.max), 1, "How many standbys a commit waits for."),
+        dynamic("synchronous_node_count", .integer(0...Int64.max), 1, "How many standbys a commit waits for."),
         dynamic(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
             "Standbys take over from a silent primary within seconds, whatever the ttl is. on: where commits wait for them; always: also where they don't."
         ),
         dynamic(
-            "sealed_failover_silence", .whole(2...Int64(Int32.max), unit: "s"), nil,
+            "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
             "How long the primary has to be silent for that; default: 2 where commits wait for standbys, 5 where they don't."
         ),
         dynamic("failsafe_mode", .flag, false, "The primary stays when the store is gone but all members agree."),
@@ -182,10 +182,10 @@ extension Schema {
 
     static let dynamicPostgres: [Setting] =
         [dynamic("postgresql.use_slots", .flag, true, "Members stream through replication slots.")]
-        + postgres.filter { $0.place == .both }
+        + postgres.filter { $0.location == .both }
 
     /// The legacy names of dynamic settings (CFG-211, CFG-212). The current name takes precedence.
-    static let renamedDynamic = [
+    static let legacyDynamicNames = [
         "primary_start_timeout": "master_start_timeout", "primary_stop_timeout": "master_stop_timeout",
     ]
 }

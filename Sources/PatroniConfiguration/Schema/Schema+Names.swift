@@ -4,22 +4,22 @@ import PatroniClusterModel
 
 extension Schema {
     /// Settings that Patroni supports and this version does not, in either the local or the dynamic configuration.
-    static let notYet = ["postgresql.rewind"] + perRole
+    static let unsupportedPaths = ["postgresql.rewind"] + perRole
 
     private static let perRole = ["parameters", "pg_hba", "pg_ident"].flatMap { name in
         ["primary", "replica", "standby_leader"].map { "postgresql.\(name)_\($0)" }
     }
 
     /// Legacy names, which ``LegacyForms`` converts to the current ones.
-    static let oldForms = [
+    static let legacyPaths = [
         "ctl.auth", "etcd.discovery_srv", "etcd.srv_domain", "etcd3.discovery_srv", "etcd3.srv_domain",
         "postgresql.name", "postgresql.pg_rewind", "postgresql.replication", "postgresql.superuser",
         "restapi.auth", "zookeeper.exhibitor",
     ]
 
-    static let localNames = KnownNames(local.map(\.path) + notYet + oldForms + missingStores)
+    static let localNames = KnownNames(local.map(\.path) + unsupportedPaths + legacyPaths + unsupportedDCSTypes)
     /// The dynamic configuration can contain all but a few of a member's PostgreSQL settings (CFG-017, CFG-232).
     static let dynamicNames = KnownNames(
-        (dynamic + postgres.filter { !localOnlyPostgres.contains($0.keys[1]) }).map(\.path) + notYet
-            + Array(renamedDynamic.values) + ["permanent_replication_slots", "permanent_slots", UnconfirmedChange.key])
+        (dynamic + postgres.filter { !localOnlyPostgres.contains($0.keys[1]) }).map(\.path) + unsupportedPaths
+            + Array(legacyDynamicNames.values) + ["permanent_replication_slots", "permanent_slots", UnconfirmedChange.key])
 }

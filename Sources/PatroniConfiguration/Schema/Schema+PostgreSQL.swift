@@ -3,7 +3,7 @@
 import PatroniSupport
 
 extension Schema {
-    static let programs = [
+    static let binaries = [
         "pg_ctl", "initdb", "pg_controldata", "pg_basebackup", "postgres", "pg_isready", "pg_rewind",
     ]
     static let callbacks = ["on_start", "on_stop", "on_restart", "on_reload", "on_role_change"]
@@ -18,7 +18,7 @@ extension Schema {
         "connect_address", "proxy_address", "listen", "config_dir", "data_dir", "pgpass", "authentication",
     ]
 
-    static let postgres: [Setting] = postgresAddresses + postgresUsers + postgresBehaviour + postgresPrograms
+    static let postgres: [Setting] = postgresAddresses + postgresUsers + postgresBehaviour + postgresCommands
 
     private static let postgresAddresses: [Setting] = [
         Setting(
@@ -63,8 +63,8 @@ extension Schema {
                 }
         }
 
-    private static let postgresPrograms: [Setting] =
-        programs.map { program in
+    private static let postgresCommands: [Setting] =
+        binaries.map { program in
             Setting(
                 "postgresql.bin_name.\(program)", .text, default: .string(program),
                 env: "POSTGRESQL_BIN_\(program)".uppercased(), help: "Another name for \(program).")
@@ -85,7 +85,7 @@ extension Schema {
             "postgresql.use_unix_socket_repl", .flag, default: false, in: .both,
             help: "Connect through the Unix socket as the replication user too."),
         Setting(
-            "postgresql.pg_ctl_timeout", .whole(0...Int64.max, unit: "s"), default: 60, in: .both,
+            "postgresql.pg_ctl_timeout", .integer(0...Int64.max, unit: "s"), default: 60, in: .both,
             help: "How long a start is waited for, in seconds."),
         Setting(
             "postgresql.use_pg_rewind", .flag, default: false, in: .both,
@@ -105,10 +105,10 @@ extension Schema {
         Setting("postgresql.before_stop", .text, in: .both, help: "Command run before PostgreSQL is stopped."),
         Setting("postgresql.krbsrvname", .text, in: .both, help: "Kerberos service name of PostgreSQL."),
         Setting(
-            "postgresql.lost_wal.size", .whole(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .both,
+            "postgresql.lost_wal.size", .integer(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .both,
             help: "How much WAL with lost transactions is kept for patronictl lost; 0: none."),
         Setting(
-            "postgresql.lost_wal.days", .whole(1...36500), default: 30, in: .both,
+            "postgresql.lost_wal.days", .integer(1...36500), default: 30, in: .both,
             help: "For how many days it is kept."),
         Setting(
             "postgresql.lost_wal.directory", .text, in: .both,

@@ -17,10 +17,10 @@ package enum Schema {
     }
 
     /// The DCS types that only Patroni supports.
-    static let missingStores = ["raft"]
+    static let unsupportedDCSTypes = ["raft"]
     /// The supported DCS types. The first one that has a section is used: `embedded`, which Patroni does not have, and
     /// then the others in alphabetical order, as in Patroni.
-    static let availableStores = ["embedded", "consul", "etcd", "etcd3", "exhibitor", "kubernetes", "zookeeper"]
+    static let supportedDCSTypes = ["embedded", "consul", "etcd", "etcd3", "exhibitor", "kubernetes", "zookeeper"]
 
     /// Returns one line for each invalid value. Missing values and unknown keys are not reported, and null counts as
     /// missing.
@@ -28,17 +28,17 @@ package enum Schema {
         var problems: [String] = []
         var brokenSections: Set<String> = []
         for setting in settings {
-            switch tree.look(at: setting.keys) {
+            switch tree.lookUp(setting.keys) {
             case .missing: break
             case .found(let value):
-                if let complaint = setting.complaint(about: value) {
+                if let complaint = setting.validationError(for: value) {
                     problems.append(
-                        "\(prefix)\(setting.path): \(value.shown(at: setting.path)) is not allowed, \(complaint)")
+                        "\(prefix)\(setting.path): \(value.displayText(at: setting.path)) is not allowed, \(complaint)")
                 }
-            case .blocked(let section, let value):
+            case .notAMapping(let section, let value):
                 if brokenSections.insert(section).inserted {
                     problems.append(
-                        "\(prefix)\(section): \(value.shown(at: section)) is not allowed, expected names with values")
+                        "\(prefix)\(section): \(value.displayText(at: section)) is not allowed, expected names with values")
                 }
             }
         }
@@ -47,19 +47,19 @@ package enum Schema {
 }
 
 /// The result of looking up a path in a configuration tree.
-enum Lookup {
+enum PathLookup {
     case missing
     case found(JSON)
     /// A component of the path is not a mapping.
-    case blocked(section: String, value: JSON)
+    case notAMapping(section: String, value: JSON)
 }
 
 extension JSONObject {
-    func look(at keys: [String]) -> Lookup {
+    func lookUp(_ keys: [String]) -> PathLookup {
         var current = JSON.object(self)
         for (index, key) in keys.enumerated() {
             guard let object = current.object else {
-                return .blocked(section: keys[..<index].joined(separator: "."), value: current)
+                return .notAMapping(section: keys[..<index].joined(separator: "."), value: current)
             }
             guard let next = object[key], !next.isNull else { return .missing }
             current = next
@@ -69,13 +69,13 @@ extension JSONObject {
 
     /// Returns the value at a dotted path, or nil if it is missing or null.
     func value(_ path: String) -> JSON? {
-        if case .found(let value) = look(at: path.split(separator: ".").map(String.init)) { value } else { nil }
+        if case .found(let value) = lookUp(path.split(separator: ".").map(String.init)) { value } else { nil }
     }
 }
 
 extension JSON {
     /// Formats the value for a message and hides secrets.
-    fileprivate func shown(at path: String) -> String {
+    fileprivate func displayText(at path: String) -> String {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
         let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }

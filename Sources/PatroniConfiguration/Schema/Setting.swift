@@ -12,7 +12,7 @@ package struct Setting: Sendable {
         /// A Boolean: on/off, true/false, yes/no or 1/0.
         case flag
         /// An integer. If `unit` is set (`s`, `B`), the value can have a unit suffix and is converted to `unit`.
-        case whole(ClosedRange<Int64>, unit: String? = nil)
+        case integer(ClosedRange<Int64>, unit: String? = nil)
         /// One of these words, case-insensitively.
         case choice([String])
         /// `host:port`. The port is required if there is no default.
@@ -36,7 +36,7 @@ package struct Setting: Sendable {
     }
 
     /// The configuration in which the setting can appear.
-    package enum Place: Sendable, Hashable {
+    package enum Location: Sendable, Hashable {
         case local
         case dynamic
         /// In either configuration. The local value takes precedence (CFG-016).
@@ -51,7 +51,7 @@ package struct Setting: Sendable {
         /// Only when a new cluster is created.
         case bootstrap
         /// In the next HA cycle.
-        case nextTurn
+        case nextCycle
         /// After a restart of PostgreSQL.
         case pendingRestart
     }
@@ -61,8 +61,8 @@ package struct Setting: Sendable {
     package let kind: Kind
     package let isRequired: Bool
     /// The default as it would be written in the file, or nil if there is none.
-    package let fallback: JSON?
-    package let place: Place
+    package let defaultValue: JSON?
+    package let location: Location
     package let effect: Effect
     /// The environment variable names without `PATRONI_`. The first one that is set is used. The later ones are legacy
     /// names.
@@ -71,15 +71,15 @@ package struct Setting: Sendable {
     package let help: String
 
     init(
-        _ path: String, _ kind: Kind, required: Bool = false, default fallback: JSON? = nil, in place: Place = .local,
+        _ path: String, _ kind: Kind, required: Bool = false, default defaultValue: JSON? = nil, in location: Location = .local,
         _ effect: Effect = .reload, env environment: String..., help: String
     ) {
         self.path = path
         keys = path.split(separator: ".").map(String.init)
         self.kind = kind
         self.isRequired = required
-        self.fallback = fallback
-        self.place = place
+        self.defaultValue = defaultValue
+        self.location = location
         self.effect = effect
         self.environment = environment
         self.help = help
@@ -90,8 +90,8 @@ package struct Setting: Sendable {
         keys = other.keys
         self.kind = kind
         isRequired = other.isRequired
-        fallback = other.fallback
-        place = other.place
+        defaultValue = other.defaultValue
+        location = other.location
         effect = other.effect
         environment = other.environment
         help = other.help
@@ -106,22 +106,22 @@ package struct Setting: Sendable {
 extension Setting {
     /// Returns why `value` is invalid, as the end of a sentence that starts with the key and value. Returns nil if it
     /// is valid.
-    package func complaint(about value: JSON) -> String? {
+    package func validationError(for value: JSON) -> String? {
         switch kind {
         case .text: return value.isScalar ? nil : "expected one text"
-        case .flag: return Tags.truth(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
-        case .whole(let range, let unit):
-            guard let number = SettingNumber.whole(value, unit: unit), range.contains(number) else {
-                return "expected a whole number\(Self.words(for: range))" + (unit.map { " (counted in \($0))" } ?? "")
+        case .flag: return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
+        case .integer(let range, let unit):
+            guard let number = SettingNumber.integer(value, unit: unit), range.contains(number) else {
+                return "expected a whole number\(Self.rangeDescription(for: range))" + (unit.map { " (counted in \($0))" } ?? "")
             }
             return nil
         case .choice(let words):
             let text = value.pythonText.lowercased()
             return value.isScalar && words.contains { $0.lowercased() == text }
                 ? nil : "expected one of " + words.joined(separator: ", ")
-        case .address(let port): return Self.complaint(aboutAddress: value, defaultPort: port)
-        case .addresses: return Self.complaint(aboutAddresses: value)
-        case .list: return Self.texts(value) == nil ? "expected a list of texts" : nil
+        case .address(let port): return Self.validationError(forAddress: value, defaultPort: port)
+        case .addresses: return Self.validationError(forAddresses: value)
+        case .list: return Self.strings(value) == nil ? "expected a list of texts" : nil
         case .lines:
             return value.array?.allSatisfy(\.isScalar) == true ? nil : "expected a list of texts"
         case .textOrList: return value.object == nil ? nil : "expected a text or a list"
@@ -135,7 +135,7 @@ extension Setting {
         }
     }
 
-    private static func words(for range: ClosedRange<Int64>) -> String {
+    private static func rangeDescription(for range: ClosedRange<Int64>) -> String {
         switch (range.lowerBound, range.upperBound) {
         case (.min, .max): ""
         case (.min, let most): " of at most \(most)"
@@ -144,24 +144,24 @@ extension Setting {
         }
     }
 
-    private static func complaint(aboutAddress value: JSON, defaultPort: Int?) -> String? {
-        let wanted = defaultPort == nil ? "expected host:port" : "expected host or host:port"
-        guard let text = value.string else { return wanted }
+    private static func validationError(forAddress value: JSON, defaultPort: Int?) -> String? {
+        let expectation = defaultPort == nil ? "expected host:port" : "expected host or host:port"
+        guard let text = value.string else { return expectation }
         guard let split = Address.split(text, defaultPort: defaultPort) else {
-            return wanted + ", the port a number from 1 to 65535"
+            return expectation + ", the port a number from 1 to 65535"
         }
-        return split.host.contains(" ") ? wanted : nil
+        return split.host.contains(" ") ? expectation : nil
     }
 
-    private static func complaint(aboutAddresses value: JSON) -> String? {
-        let wanted = "expected address[,address…]:port, the port a number from 1 to 65535"
-        guard let text = value.string, let split = Address.split(text, defaultPort: 5432), !Address.isOdd(split.host)
-        else { return wanted }
+    private static func validationError(forAddresses value: JSON) -> String? {
+        let expectation = "expected address[,address…]:port, the port a number from 1 to 65535"
+        guard let text = value.string, let split = Address.split(text, defaultPort: 5432), !Address.containsInvalidHost(split.host)
+        else { return expectation }
         return nil
     }
 
     /// Converts a list or a comma-separated string to a list of strings.
-    static func texts(_ value: JSON) -> [String]? {
+    static func strings(_ value: JSON) -> [String]? {
         switch value {
         case .array(let items):
             items.allSatisfy(\.isScalar) ? items.map(\.pythonText) : nil

@@ -70,7 +70,7 @@ enum Address {
     }
 
     /// Returns whether one of the hosts contains a space and so is neither a name nor an address.
-    static func isOdd(_ hosts: String) -> Bool {
+    static func containsInvalidHost(_ hosts: String) -> Bool {
         hosts.split(separator: ",").contains { $0.trimmed.contains(" ") }
     }
 
@@ -103,18 +103,18 @@ enum Address {
 package enum SettingNumber {
     /// Parses a decimal, hexadecimal (`0x`) or octal (leading zero) integer. A fraction is rounded half to even. A
     /// value with a unit suffix is converted to `unit`, and is invalid if `unit` is nil (CFG-037 to CFG-040).
-    package static func whole(_ value: JSON, unit: String? = nil) -> Int64? {
+    package static func integer(_ value: JSON, unit: String? = nil) -> Int64? {
         switch value {
         case .int(let number): return number
         case .double(let number):
             let rounded = number.rounded(.toNearestOrEven)
             return Int64(exactly: rounded)
-        case .string(let text): return whole(text, unit: unit)
+        case .string(let text): return integer(text, unit: unit)
         default: return nil
         }
     }
 
-    package static func whole(_ text: String, unit: String? = nil) -> Int64? {
+    package static func integer(_ text: String, unit: String? = nil) -> Int64? {
         let bare = text.trimmed
         if let number = Int64(bare), !(bare.drop { $0 == "-" || $0 == "+" }).hasPrefix("0") || number == 0 {
             return number

@@ -4,31 +4,31 @@
 import PatroniClusterModel
 import PatroniSupport
 
-enum Check: Sendable {
+enum ValueCheck: Sendable {
     case string
     case boolean
     case dictionary
     /// If `isText` is true, a quoted number is also accepted.
     case integer(ClosedRange<Int64>, isText: Bool = false, unit: String? = nil)
     case word([String], inAnyCase: Bool = false)
-    indirect case list(of: Check)
+    indirect case list(of: ValueCheck)
     /// A list of such values, or a single one.
-    indirect case oneOrMore(Check)
+    indirect case oneOrMore(ValueCheck)
     /// Passes if either check passes.
-    indirect case either(Check, Check)
+    indirect case either(ValueCheck, ValueCheck)
     /// A mapping in which all of these keys are required.
-    indirect case fields([(name: String, check: Check)])
+    indirect case fields([(name: String, check: ValueCheck)])
     /// A custom rule that returns an error message, or nil if the value is valid.
     case rule(@Sendable (JSON) -> String?)
     /// A string that has to be checked against the local host.
-    case asks(@Sendable (String) -> MachineQuestion?)
+    case hostCheck(@Sendable (String) -> HostRequirement?)
 
     /// Creates the strict check for the setting's kind. Fails if the kind has none.
     init?(_ setting: Setting) {
         switch setting.kind {
         case .text: self = .string
         case .flag: self = .boolean
-        case .whole(let range, _): self = .integer(range, isText: setting.place != .local)
+        case .integer(let range, _): self = .integer(range, isText: setting.location != .local)
         case .choice(let words): self = .word(words)
         case .list, .lines: self = .list(of: .string)
         case .table: self = .dictionary
@@ -37,72 +37,72 @@ enum Check: Sendable {
     }
 
     /// An invalid value, or a check that still has to run on the local host.
-    enum Doubt {
-        case complaint(String)
-        case question(MachineQuestion)
+    enum Outcome {
+        case invalid(String)
+        case needsHostCheck(HostRequirement)
     }
 
     /// An outcome for the checked value or a nested one, with its relative path.
-    typealias Place = (path: [String], value: JSON, doubt: Doubt)
+    typealias LocatedOutcome = (path: [String], value: JSON, doubt: Outcome)
 
-    func doubts(about value: JSON) -> [Place] {
+    func evaluate(_ value: JSON) -> [LocatedOutcome] {
         switch self {
-        case .string: return Self.complain(value.string == nil, "is not a string", value)
+        case .string: return Self.failures(value.string == nil, "is not a string", value)
         case .boolean:
             if case .bool = value { return [] }
-            return Self.complain(true, "is not a boolean", value)
-        case .dictionary: return Self.complain(value.object == nil, "is not a dictionary", value)
+            return Self.failures(true, "is not a boolean", value)
+        case .dictionary: return Self.failures(value.object == nil, "is not a dictionary", value)
         case .integer(let range, let isText, let unit):
-            if !isText, value.int == nil { return Self.complain(true, "is not an integer", value) }
-            let number = SettingNumber.whole(value, unit: unit)
-            return Self.complain(number.map(range.contains) != true, Self.failed("Wrong value"), value)
+            if !isText, value.int == nil { return Self.failures(true, "is not an integer", value) }
+            let number = SettingNumber.integer(value, unit: unit)
+            return Self.failures(number.map(range.contains) != true, Self.failed("Wrong value"), value)
         case .word(let words, let inAnyCase):
             let text = inAnyCase ? value.string?.lowercased() : value.string
             let isKnown = words.contains { (inAnyCase ? $0.lowercased() : $0) == text }
-            return Self.complain(!isKnown, Self.failed("Wrong value"), value)
+            return Self.failures(!isKnown, Self.failed("Wrong value"), value)
         case .list(let check):
-            guard let items = value.array else { return Self.complain(true, "is not a list", value) }
-            if items.isEmpty { return Self.complain(true, "is an empty list", value) }
+            guard let items = value.array else { return Self.failures(true, "is not a list", value) }
+            if items.isEmpty { return Self.failures(true, "is an empty list", value) }
             return items.enumerated().flatMap { index, item in
-                check.doubts(about: item).map { ([String(index)] + $0.path, item, $0.doubt) }
+                check.evaluate(item).map { ([String(index)] + $0.path, item, $0.doubt) }
             }
         case .fields(let fields):
-            guard let table = value.object else { return Self.complain(true, "is not a dictionary", value) }
-            return fields.flatMap { name, check -> [Place] in
-                guard let field = table[name] else { return [([name], value, .complaint("is not defined."))] }
-                return check.doubts(about: field).map { ([name] + $0.path, $0.value, $0.doubt) }
+            guard let table = value.object else { return Self.failures(true, "is not a dictionary", value) }
+            return fields.flatMap { name, check -> [LocatedOutcome] in
+                guard let field = table[name] else { return [([name], value, .invalid("is not defined."))] }
+                return check.evaluate(field).map { ([name] + $0.path, $0.value, $0.doubt) }
             }
         case .oneOrMore(let check):
-            return (value.array == nil ? check : .list(of: check)).doubts(about: value)
+            return (value.array == nil ? check : .list(of: check)).evaluate(value)
         case .either(let first, let second):
-            let (one, other) = (first.doubts(about: value), second.doubts(about: value))
+            let (one, other) = (first.evaluate(value), second.evaluate(value))
             return one.isEmpty || other.isEmpty ? [] : one + other
         case .rule(let complaint):
-            return complaint(value).map { [([], value, .complaint(Self.failed($0)))] } ?? []
-        case .asks(let question):
-            guard let text = value.string else { return Self.complain(true, "is not a string", value) }
-            let doubt = question(text).map(Doubt.question) ?? .complaint(Self.failed("contains a wrong value"))
+            return complaint(value).map { [([], value, .invalid(Self.failed($0)))] } ?? []
+        case .hostCheck(let question):
+            guard let text = value.string else { return Self.failures(true, "is not a string", value) }
+            let doubt = question(text).map(Outcome.needsHostCheck) ?? .invalid(Self.failed("contains a wrong value"))
             return [([], value, doubt)]
         }
     }
 
-    private static func complain(_ isWrong: Bool, _ message: String, _ value: JSON) -> [Place] {
-        isWrong ? [([], value, .complaint(message))] : []
+    private static func failures(_ isWrong: Bool, _ message: String, _ value: JSON) -> [LocatedOutcome] {
+        isWrong ? [([], value, .invalid(message))] : []
     }
 
     static func failed(_ detail: String) -> String { "didn't pass validation: \(detail)" }
 }
 
 /// A check that must run on the host where the configuration will be used.
-package enum MachineQuestion: Sendable, Hashable {
+package enum HostRequirement: Sendable, Hashable {
     /// Whether the port is free on these hosts.
-    case isFree(hosts: [String], port: Int)
+    case portIsFree(hosts: [String], port: Int)
     /// Whether a server responds at each of these addresses.
-    case answers([Endpoint])
+    case reachable([Endpoint])
     /// Whether the directory is empty or missing, or contains data of the same version as the `postgres` binary.
-    case holdsData(String, programs: String, postgres: String)
+    case compatibleDataDirectory(String, programs: String, postgres: String)
     /// Whether the binary is in the directory. An empty directory string means PATH.
-    case hasProgram(String, in: String)
+    case hasBinary(String, in: String)
     /// Whether all of these binaries are in the directory.
-    case hasPrograms([String], in: String)
+    case hasBinaries([String], in: String)
 }

@@ -10,13 +10,13 @@ struct CheckedSection: Sendable {
     var oneOf: [String] = []
     var optional: [String] = []
     /// Pairs of keys that must not both be present.
-    var rivals: [[String]] = []
+    var mutuallyExclusive: [[String]] = []
 
     static let all: [CheckedSection] = member + stores + cluster + postgres
 
     private static let member: [CheckedSection] = [
         .init(
-            path: "", required: ["name", "scope"], oneOf: Schema.patroniStores,
+            path: "", required: ["name", "scope"], oneOf: Schema.patroniDCSTypes,
             optional: ["thread_pool_size", "thread_stack_size"]),
         .init(
             path: "log",
@@ -39,7 +39,7 @@ struct CheckedSection: Sendable {
             optional: [
                 "nofailover", "failover_priority", "clonefrom", "noloadbalance", "replicatefrom", "nosync",
                 "sync_priority", "nostream",
-            ], rivals: [["nofailover", "failover_priority"], ["nosync", "sync_priority"]]),
+            ], mutuallyExclusive: [["nofailover", "failover_priority"], ["nosync", "sync_priority"]]),
         .init(path: "citus", required: ["database", "group"]),
     ]
 
@@ -63,9 +63,9 @@ struct CheckedSection: Sendable {
                     "ports", "cacert", "retriable_http_codes", "bootstrap_labels",
                 ]),
         ]
-        + ["etcd", "etcd3"].map { store in
+        + ["etcd", "etcd3"].map { dcs in
             .init(
-                path: store, oneOf: ["host", "hosts", "srv", "srv_suffix", "url", "proxy"],
+                path: dcs, oneOf: ["host", "hosts", "srv", "srv_suffix", "url", "proxy"],
                 optional: ["protocol", "username", "password", "cacert", "cert", "key"])
         }
 
@@ -101,14 +101,14 @@ struct CheckedSection: Sendable {
             path: "postgresql.authentication.superuser", isRequired: true, required: ["username"],
             optional: ["password"]),
         .init(path: "postgresql.authentication.rewind", required: ["username"], optional: ["password"]),
-        .init(path: "postgresql.bin_name", optional: Schema.programs),
+        .init(path: "postgresql.bin_name", optional: Schema.binaries),
         .init(path: "postgresql.parameters", optional: ["unix_socket_directories"]),
     ]
 }
 
 extension Schema {
     /// The DCS sections that Patroni supports.
-    static let patroniStores = (availableStores + missingStores).filter { $0 != "embedded" }.sorted()
+    static let patroniDCSTypes = (supportedDCSTypes + unsupportedDCSTypes).filter { $0 != "embedded" }.sorted()
 
     /// The PostgreSQL parameters that are checked for a new cluster (CFG-303).
     static let checkedParameters: [(name: String, range: ClosedRange<Int64>)] =

@@ -7,12 +7,12 @@ import PatroniSupport
 /// The checks by path for one configuration. The check for one value can depend on other values.
 struct SpecialChecks {
     private let tree: JSONObject
-    private var checks: [String: Check] = [
+    private var checks: [String: ValueCheck] = [
         "thread_pool_size": .integer(5...Int64.max), "restapi.thread_pool_size": .integer(5...Int64.max),
         "thread_stack_size": .rule { ($0.int ?? 0) >= 65_536 && ($0.int ?? 0) % 65_536 == 0 ? nil : "Wrong value" },
         "log.traceback_level": .word(["DEBUG", "ERROR"], inAnyCase: true),
         "restapi.request_queue_size": .integer(0...4096),
-        "log.format": .rule(Self.complaint(aboutLogFormat:)),
+        "log.format": .rule(Self.validationError(forLogFormat:)),
         "restapi.server_tokens": .word(["minimal", "productonly", "original"], inAnyCase: true),
         "watchdog.mode": .rule { $0 == false || ["off", "automatic", "required"].contains($0) ? nil : "Wrong value" },
         "citus.database": .string, "citus.group": .integer(0...Int64.max),
@@ -26,7 +26,7 @@ struct SpecialChecks {
         "bootstrap.dcs.member_slots_ttl": .integer(0...Int64.max, isText: true, unit: "s"),
         "bootstrap.dcs.synchronous_node_count": .integer(1...Int64.max, isText: true),
         "bootstrap.dcs.synchronous_mode": .rule { mode in
-            mode.string?.lowercased() == "quorum" || Tags.truth(mode) != nil
+            mode.string?.lowercased() == "quorum" || Tags.parseBoolean(mode) != nil
                 ? nil : "invalid value for synchronous_mode"
         },
         "bootstrap.dcs.standby_cluster.port": .integer(0...65_535),
@@ -44,25 +44,25 @@ struct SpecialChecks {
             checks["bootstrap.dcs.postgresql.parameters.\(name)"] = .integer(range, isText: true)
         }
         addAddresses()
-        addPrograms()
+        addBinaryChecks()
     }
 
-    subscript(path: String) -> Check? {
+    subscript(path: String) -> ValueCheck? {
         if let check = checks[path] { return check }
         let shared = "bootstrap.dcs."
         let setting =
             path.hasPrefix(shared)
             ? Schema.dynamicByPath[String(path.dropFirst(shared.count))] : Schema.localByPath[path]
-        return setting.flatMap(Check.init)
+        return setting.flatMap(ValueCheck.init)
     }
 
     private mutating func addAddresses() {
         for path in ["restapi.listen", "postgresql.listen"] {
-            checks[path] = .asks { text in
+            checks[path] = .hostCheck { text in
                 // A missing port is read as PostgreSQL's default, never as port 1.
                 guard let address = Address.split(text, defaultPort: 5432) else { return nil }
                 let hosts = address.host.split(separator: ",").map { $0.trimmed }
-                return .isFree(hosts: hosts.isEmpty ? ["*"] : hosts, port: address.port)
+                return .portIsFree(hosts: hosts.isEmpty ? ["*"] : hosts, port: address.port)
             }
         }
         // With the embedded DCS all members are on one host, so loopback addresses are valid.
@@ -72,34 +72,34 @@ struct SpecialChecks {
                 guard let address = value.string.flatMap({ Address.split($0, defaultPort: 1) }) else {
                     return "contains a wrong value"
                 }
-                return !isOneMachine && Self.notForOthers.contains(address.host)
-                    ? "must not contain " + Self.notForOthers.map { "\"\($0)\"" }.joined(separator: ", ") : nil
+                return !isOneMachine && Self.localOnlyHosts.contains(address.host)
+                    ? "must not contain " + Self.localOnlyHosts.map { "\"\($0)\"" }.joined(separator: ", ") : nil
             }
         }
-        for (store, port) in [("consul", 8500), ("etcd", 2379), ("etcd3", 2379), ("zookeeper", 2181)] {
-            let port = tree.value("\(store).port")?.int.map { Int(clamping: $0) } ?? port
-            let servers = Check.asks { text in
+        for (dcs, port) in [("consul", 8500), ("etcd", 2379), ("etcd3", 2379), ("zookeeper", 2181)] {
+            let port = tree.value("\(dcs).port")?.int.map { Int(clamping: $0) } ?? port
+            let servers = ValueCheck.hostCheck { text in
                 let parts = text.split(separator: ",").map { Address.split(String($0), defaultPort: port) }
                 let endpoints = parts.compactMap { $0.map { Endpoint(host: $0.host, port: $0.port) } }
-                return endpoints.isEmpty || endpoints.count < parts.count ? nil : .answers(endpoints)
+                return endpoints.isEmpty || endpoints.count < parts.count ? nil : .reachable(endpoints)
             }
-            checks["\(store).host"] = servers
-            checks["\(store).hosts"] = .oneOrMore(servers)
+            checks["\(dcs).host"] = servers
+            checks["\(dcs).hosts"] = .oneOrMore(servers)
         }
     }
 
-    private static let notForOthers = ["127.0.0.1", "0.0.0.0", "*", "::1", "localhost"]
+    private static let localOnlyHosts = ["127.0.0.1", "0.0.0.0", "*", "::1", "localhost"]
 
-    private mutating func addPrograms() {
-        let folder = tree.value("postgresql.bin_dir")?.string ?? ""
-        for program in Schema.programs {
-            checks["postgresql.bin_name.\(program)"] = .asks { .hasProgram($0, in: folder) }
+    private mutating func addBinaryChecks() {
+        let directory = tree.value("postgresql.bin_dir")?.string ?? ""
+        for program in Schema.binaries {
+            checks["postgresql.bin_name.\(program)"] = .hostCheck { .hasBinary($0, in: directory) }
         }
         let postgres = tree.value("postgresql.bin_name.postgres")?.string ?? "postgres"
-        checks["postgresql.data_dir"] = .asks { .holdsData($0, programs: folder, postgres: postgres) }
+        checks["postgresql.data_dir"] = .hostCheck { .compatibleDataDirectory($0, programs: directory, postgres: postgres) }
     }
 
-    private static func complaint(aboutLogFormat value: JSON) -> String? {
+    private static func validationError(forLogFormat value: JSON) -> String? {
         if value.string != nil { return nil }
         guard let fields = value.array else { return "Should be a string or a list" }
         if fields.isEmpty { return "should contain at least one item" }

@@ -4,7 +4,7 @@
 import PatroniSupport
 
 /// An invalid or missing value. External tools split the description at its spaces.
-package struct Complaint: Sendable, Hashable, CustomStringConvertible {
+package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
     /// The dotted path. List items are identified by their index.
     package var path: String
     /// Empty when the value is missing.
@@ -22,20 +22,20 @@ package struct Complaint: Sendable, Hashable, CustomStringConvertible {
 
 /// The issues that can be found without I/O, and the checks that still have to run on the host.
 package struct Validation: Sendable {
-    package private(set) var complaints: [Complaint] = []
-    package private(set) var questions: [(question: MachineQuestion, path: String, value: String)] = []
+    package private(set) var issues: [ValidationIssue] = []
+    package private(set) var hostRequirements: [(question: HostRequirement, path: String, value: String)] = []
 
     /// `tree` is the configuration file merged with the `PATRONI_*` environment variables.
     package init(_ tree: JSONObject) {
         let checks = SpecialChecks(tree)
-        for section in CheckedSection.all { look(at: section, in: tree, checks) }
-        addPrograms(tree)
+        for section in CheckedSection.all { validate(section, in: tree, checks) }
+        requireBinaries(tree)
     }
 
     /// Validates a dynamic configuration as if it were in `bootstrap.dcs`.
-    static func complaints(aboutShared values: JSONObject) -> [Complaint] {
+    static func issues(inDynamic values: JSONObject) -> [ValidationIssue] {
         let prefix = "bootstrap.dcs."
-        return Validation(["bootstrap": ["dcs": .object(values)]]).complaints.compactMap { complaint in
+        return Validation(["bootstrap": ["dcs": .object(values)]]).issues.compactMap { complaint in
             guard complaint.path.hasPrefix(prefix) else { return nil }
             var complaint = complaint
             complaint.path.removeFirst(prefix.count)
@@ -44,60 +44,60 @@ package struct Validation: Sendable {
     }
 
     /// Validates one section. A missing key is reported once, for the mapping that lacks it.
-    private mutating func look(at section: CheckedSection, in tree: JSONObject, _ checks: SpecialChecks) {
-        guard let value = tree.written(section.path) else {
+    private mutating func validate(_ section: CheckedSection, in tree: JSONObject, _ checks: SpecialChecks) {
+        guard let value = tree.valueIncludingNull(section.path) else {
             let parent = section.path.split(separator: ".").dropLast().joined(separator: ".")
-            if section.isRequired, tree.written(parent)?.object != nil { miss(section.path) }
+            if section.isRequired, tree.valueIncludingNull(parent)?.object != nil { reportMissing(section.path) }
             return
         }
-        guard let table = value.object else { return complain(section.path, value, "is not a dictionary") }
+        guard let table = value.object else { return reportInvalid(section.path, value, "is not a dictionary") }
         func path(_ name: String) -> String { section.path.isEmpty ? name : "\(section.path).\(name)" }
 
-        for name in section.required where table[name] == nil { miss(path(name)) }
-        let isOurStore = section.path.isEmpty && table["embedded"] != nil
-        if !isOurStore, section.oneOf.allSatisfy({ table[$0] == nil }) {
-            for name in section.oneOf { miss(path(name)) }
+        for name in section.required where table[name] == nil { reportMissing(path(name)) }
+        let isOurDCS = section.path.isEmpty && table["embedded"] != nil
+        if !isOurDCS, section.oneOf.allSatisfy({ table[$0] == nil }) {
+            for name in section.oneOf { reportMissing(path(name)) }
         }
-        let fighting = section.rivals.filter { $0.allSatisfy { table[$0] != nil } }
-        for rivals in fighting {
+        let conflicts = section.mutuallyExclusive.filter { $0.allSatisfy { table[$0] != nil } }
+        for rivals in conflicts {
             let names = rivals.map { "'\($0)'" }.joined(separator: ", ")
-            complaints.append(Complaint(path: section.path, value: "", message: "Multiple of (\(names)) provided"))
+            issues.append(ValidationIssue(path: section.path, value: "", message: "Multiple of (\(names)) provided"))
         }
-        for name in section.required + section.oneOf + section.optional where !fighting.joined().contains(name) {
+        for name in section.required + section.oneOf + section.optional where !conflicts.joined().contains(name) {
             guard let value = table[name], let check = checks[path(name)] else { continue }
-            for found in check.doubts(about: value) {
+            for found in check.evaluate(value) {
                 let place = ([path(name)] + found.path).joined(separator: ".")
                 switch found.doubt {
-                case .complaint(let message): complain(place, found.value, message)
-                case .question(let question): questions.append((question, place, found.value.pythonText))
+                case .invalid(let message): reportInvalid(place, found.value, message)
+                case .needsHostCheck(let question): hostRequirements.append((question, place, found.value.pythonText))
                 }
             }
         }
     }
 
     /// The PostgreSQL binaries must be in `bin_dir` or in PATH (CFG-301).
-    private mutating func addPrograms(_ tree: JSONObject) {
+    private mutating func requireBinaries(_ tree: JSONObject) {
         guard let postgres = tree["postgresql"]?.object else { return }
-        let names = Schema.programs.filter { $0 != "pg_rewind" }
-        let folder = postgres["bin_dir"] ?? ""
-        guard let folder = folder.string else { return }
+        let names = Schema.binaries.filter { $0 != "pg_rewind" }
+        let directory = postgres["bin_dir"] ?? ""
+        guard let directory = directory.string else { return }
         let called = names.map { tree.value("postgresql.bin_name.\($0)")?.string ?? $0 }
-        questions.append((.hasPrograms(called, in: folder), "postgresql.bin_dir", ""))
+        hostRequirements.append((.hasBinaries(called, in: directory), "postgresql.bin_dir", ""))
     }
 
-    private mutating func miss(_ path: String) {
-        complaints.append(Complaint(path: path, value: "", message: "is not defined."))
+    private mutating func reportMissing(_ path: String) {
+        issues.append(ValidationIssue(path: path, value: "", message: "is not defined."))
     }
 
-    private mutating func complain(_ path: String, _ value: JSON, _ message: String) {
+    private mutating func reportInvalid(_ path: String, _ value: JSON, _ message: String) {
         let shown = path.hasSuffix("password") ? "***" : value.pythonText
-        complaints.append(Complaint(path: path, value: shown, message: message))
+        issues.append(ValidationIssue(path: path, value: shown, message: message))
     }
 }
 
 extension JSONObject {
     /// Returns the value at a dotted path even if it is null, because Patroni reports an empty value as an error.
-    fileprivate func written(_ path: String) -> JSON? {
+    fileprivate func valueIncludingNull(_ path: String) -> JSON? {
         if path.isEmpty { return .object(self) }
         return value(at: path.split(separator: ".").map(String.init)[...])
     }

@@ -29,7 +29,7 @@ package enum YAML {
     }
 
     package static func parse(_ bytes: [UInt8], source: String = "YAML text") throws(YAMLError) -> JSON {
-        let composer = Composer(bytes: bytes, source: source)
+        let composer = YAMLComposer(bytes: bytes, source: source)
         return try composer.document()
     }
 }
@@ -59,7 +59,7 @@ struct YAMLEvent {
 }
 
 /// Owns libyaml's parser and the memory it reads from.
-final class EventReader {
+final class YAMLEventReader {
     private let parser: UnsafeMutablePointer<yaml_parser_t>
     private let input: UnsafeMutableBufferPointer<UInt8>
     private let source: String
@@ -121,22 +121,22 @@ final class EventReader {
 
     private func failure() -> YAMLError {
         let state = parser.pointee
-        let fault = YAMLFault(in: UnsafeBufferPointer(input))
+        let fault = YAMLErrorExplainer(in: UnsafeBufferPointer(input))
         if state.error == YAML_READER_ERROR {
             // libyaml reads ahead of the parser, so its mark is not the position of the invalid byte.
             let offset = Int(state.problem_offset)
-            let (line, column) = fault.place(ofByte: offset)
-            let problem = fault.words(Self.words(state.problem), ofByte: offset)
+            let (line, column) = fault.position(ofByte: offset)
+            let problem = fault.message(Self.problemText(state.problem), ofByte: offset)
             return YAMLError(source: source, line: line, column: column, problem: problem)
         }
-        var problem = Self.words(state.problem)
+        var problem = Self.problemText(state.problem)
         if let context = state.context { problem = "\(String(cString: context)), \(problem)" }
         let (line, column) = (Int(state.problem_mark.line) + 1, Int(state.problem_mark.column) + 1)
         return YAMLError(
-            source: source, line: line, column: column, problem: fault.words(problem, line: line, column: column))
+            source: source, line: line, column: column, problem: fault.message(problem, line: line, column: column))
     }
 
-    private static func words(_ pointer: UnsafePointer<CChar>?) -> String {
+    private static func problemText(_ pointer: UnsafePointer<CChar>?) -> String {
         pointer.map { String(cString: $0) } ?? "out of memory"
     }
 }

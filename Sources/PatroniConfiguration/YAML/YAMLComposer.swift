@@ -3,7 +3,7 @@
 import PatroniSupport
 
 /// Builds one document.
-struct Composer {
+struct YAMLComposer {
     /// A value and the number of values in it, which each alias to it adds to the document's size.
     private struct Node {
         var value: JSON
@@ -13,15 +13,15 @@ struct Composer {
     private final class State {
         var anchors: [String: Node] = [:]
         /// The anchors of the collections that are being read. An alias to one of them would be recursive.
-        var open: Set<String> = []
+        var openAnchors: Set<String> = []
     }
 
-    private let reader: EventReader
+    private let reader: YAMLEventReader
     private let source: String
     private let state = State()
 
     init(bytes: [UInt8], source: String) {
-        reader = EventReader(bytes: bytes, source: source)
+        reader = YAMLEventReader(bytes: bytes, source: source)
         self.source = source
     }
 
@@ -41,7 +41,7 @@ struct Composer {
 
     private func node(_ event: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
         if depth > YAML.maximumDepth { throw error(event, "nested deeper than \(YAML.maximumDepth) levels") }
-        if let anchor = event.anchor { state.open.insert(anchor) }
+        if let anchor = event.anchor { state.openAnchors.insert(anchor) }
         let result: Node
         switch event.kind {
         case .alias(let name): return try alias(name, event)
@@ -53,14 +53,14 @@ struct Composer {
         }
         if result.size > YAML.maximumSize { throw error(event, "more than \(YAML.maximumSize) values") }
         if let anchor = event.anchor {
-            state.open.remove(anchor)
+            state.openAnchors.remove(anchor)
             state.anchors[anchor] = result
         }
         return result
     }
 
     private func alias(_ name: String, _ event: YAMLEvent) throws(YAMLError) -> Node {
-        if state.open.contains(name) { throw error(event, "alias '\(name)' stands inside what it means") }
+        if state.openAnchors.contains(name) { throw error(event, "alias '\(name)' stands inside what it means") }
         guard let node = state.anchors[name] else { throw error(event, "found undefined alias '\(name)'") }
         return node
     }

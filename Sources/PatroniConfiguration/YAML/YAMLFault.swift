@@ -1,20 +1,20 @@
 // Adds the position and name of the offending character to libyaml's errors about encodings and tabs.
 
 /// Finds the character that an error refers to, because libyaml does not identify it.
-struct YAMLFault {
+struct YAMLErrorExplainer {
     private let bytes: UnsafeBufferPointer<UInt8>
 
     init(in bytes: UnsafeBufferPointer<UInt8>) { self.bytes = bytes }
 
     /// Returns the one-based line and column of a byte.
-    func place(ofByte offset: Int) -> (line: Int, column: Int) {
+    func position(ofByte offset: Int) -> (line: Int, column: Int) {
         let before = bytes.prefix(max(0, offset))
         let start = before.lastIndex(of: Self.newline).map { $0 + 1 } ?? 0
         return (before.count { $0 == Self.newline } + 1, before[start...].count(where: Self.beginsCharacter) + 1)
     }
 
     /// Returns the message for a byte that is not valid text.
-    func words(_ problem: String, ofByte offset: Int) -> String {
+    func message(_ problem: String, ofByte offset: Int) -> String {
         let value = bytes.indices.contains(offset) ? bytes[offset] : nil
         if problem.contains("UTF-8"), let value {
             return
@@ -27,11 +27,11 @@ struct YAMLFault {
 
     /// Returns `problem` extended with the character at this position, or with an invisible character that might have
     /// caused it.
-    func words(_ problem: String, line: Int, column: Int) -> String {
+    func message(_ problem: String, line: Int, column: Int) -> String {
         let unnamed = "found character that cannot start any token"
         let text = text(ofLine: line)
         guard problem.hasSuffix(unnamed), let character = text?.dropFirst(column - 1).first else {
-            return problem + (invisible(upTo: line) ?? "")
+            return problem + (invisibleCharacterHint(upTo: line) ?? "")
         }
         let named =
             switch character {
@@ -44,9 +44,9 @@ struct YAMLFault {
 
     /// libyaml treats a no-break space as a letter, and fails only where the following text does not fit, up to two
     /// lines later.
-    private func invisible(upTo last: Int) -> String? {
+    private func invisibleCharacterHint(upTo last: Int) -> String? {
         for line in (max(1, last - 2)..<last + 1).reversed() {
-            guard let found = CopiedText.invisible(in: text(ofLine: line) ?? "") else { continue }
+            guard let found = PasteArtifacts.firstInvisible(in: text(ofLine: line) ?? "") else { continue }
             return
                 ". Line \(line) has an invisible character (\(found.name)) in column \(found.column): type the blank anew"
         }

@@ -158,7 +158,7 @@ private struct YAMLWriter {
     private mutating func string(_ text: String, indent: Int, isKey: Bool, isFlow: Bool) {
         let scalars = Array(text.unicodeScalars)
         let analysis = ScalarAnalysis(scalars)
-        let isText = YAMLScalar.resolve(text) == .string(text) && !YAMLScalar.looksSpecial(text)
+        let isText = YAMLScalar.resolve(text) == .string(text) && !YAMLScalar.hasSpecialMeaning(text)
         let allowsPlain = isFlow ? analysis.allowsFlowPlain : analysis.allowsBlockPlain
         if isText, allowsPlain, !(isKey && analysis.isMultiline) {
             folded(scalars, indent: indent, splits: !isKey, quote: nil)
@@ -253,7 +253,7 @@ private struct ScalarAnalysis {
         var previous: Unicode.Scalar?
         for (index, scalar) in text.enumerated() {
             let isFollowedBySpace = index + 1 >= text.count || text[index + 1].isYAMLSpace
-            look(at: scalar, previous: previous, isFollowedBySpace: isFollowedBySpace)
+            analyze(scalar, previous: previous, isFollowedBySpace: isFollowedBySpace)
             if scalar.isYAMLBreak {
                 isMultiline = true
                 if previous == " " { forbidSingleQuoted() }
@@ -276,7 +276,7 @@ private struct ScalarAnalysis {
         allowsSingleQuoted = false
     }
 
-    private mutating func look(at scalar: Unicode.Scalar, previous: Unicode.Scalar?, isFollowedBySpace: Bool) {
+    private mutating func analyze(_ scalar: Unicode.Scalar, previous: Unicode.Scalar?, isFollowedBySpace: Bool) {
         switch scalar {
         case "#", ",", "[", "]", "{", "}", "&", "*", "!", "|", ">", "'", "\"", "%", "@", "`":
             if previous == nil { return forbidPlain() }

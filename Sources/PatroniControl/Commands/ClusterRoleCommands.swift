@@ -33,7 +33,7 @@ struct DemoteClusterCommand: ControlCommand {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
         try await ClusterRoleChange(section: section, scope: try session.scope(clusterName), isForced: force.isForced)
-            .carryOut(session)
+            .run(session)
     }
 
     private func text(_ value: String?) -> JSON? { value.flatMap { $0.isEmpty ? nil : .string($0) } }
@@ -49,7 +49,7 @@ struct PromoteClusterCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await ClusterRoleChange(section: nil, scope: try session.scope(clusterName), isForced: force.isForced)
-            .carryOut(session)
+            .run(session)
     }
 }
 
@@ -63,26 +63,26 @@ private struct ClusterRoleChange {
 
     /// `demot` or `promot`, the word stem that all messages share.
     private var stem: String { section == nil ? "promot" : "demot" }
-    private var wanted: MemberRole { section == nil ? .primary : .standbyLeader }
+    private var targetRole: MemberRole { section == nil ? .primary : .standbyLeader }
 
-    func carryOut(_ session: ControlSession) async throws(ControlError) {
+    func run(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(scope, nil)
         guard let leader = view.leaderName else { throw .failed("Cluster has no leader, \(stem)ion is not possible") }
-        if view.cluster.leaderMember?.role == wanted { throw .failed("Cluster is already in the required state") }
+        if view.cluster.leaderMember?.role == targetRole { throw .failed("Cluster is already in the required state") }
         session.terminal.echo("Current cluster topology")
         session.showMembers(view)
         let question = "Are you sure you want to \(stem)e \(scope) cluster?"
-        if !isForced { try await session.terminal.require(question, else: "Aborted cluster \(stem)ion") }
-        try await order(view, session)
-        session.showMembers(try await watch(leader, session))
+        if !isForced { try await session.terminal.requireConfirmation(question, else: "Aborted cluster \(stem)ion") }
+        try await sendRequest(view, session)
+        session.showMembers(try await waitForCompletion(leader, session))
     }
 
-    private func order(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+    private func sendRequest(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         let failed = "Failed to \(stem)e \(scope) cluster: "
         guard let member = view.cluster.leaderMember else {
             throw .failed(failed + "the leader has not said where its REST API is")
         }
-        let answer: HTTPAnswer
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             answer = try await session.send(
                 .patch, "config", to: member, body: ["standby_cluster": section.map(JSON.object) ?? .null])
@@ -93,17 +93,17 @@ private struct ClusterRoleChange {
     }
 
     /// Reports progress every second until the change is complete.
-    private func watch(_ oldLeader: MemberName, _ session: ControlSession) async throws(ControlError) -> ClusterView {
+    private func waitForCompletion(_ oldLeader: MemberName, _ session: ControlSession) async throws(ControlError) -> ClusterView {
         while true {
             let view = try await session.cluster(scope, nil)
             let leader = view.cluster.isUnlocked ? nil : view.cluster.leaderMember
             let old = view.cluster.member(oldLeader)
-            if leader?.role == wanted, leader?.state == .running, section == nil || old?.state == .running {
-                session.terminal.echo("\(LocalTime.stamp(session.now)) cluster is successfully \(stem)ed")
+            if leader?.role == targetRole, leader?.state == .running, section == nil || old?.state == .running {
+                session.terminal.echo("\(LocalTime.timestamp(session.now)) cluster is successfully \(stem)ed")
                 return view
             }
             var parts = [
-                "\(LocalTime.stamp(session.now)) cluster is unlocked: \(view.cluster.isUnlocked ? "True" : "False")",
+                "\(LocalTime.timestamp(session.now)) cluster is unlocked: \(view.cluster.isUnlocked ? "True" : "False")",
                 "leader role: \(leader?.role?.rawValue ?? "None")",
                 "leader state: \(leader?.state?.rawValue ?? "None")",
             ]

@@ -38,7 +38,7 @@ struct ExplainCommand: ControlCommand {
         }
         var answers: [(MemberName, SettingExplanation)] = []
         for member in members {
-            if let answer = try await ask(member, session) { answers.append((member.name, answer)) }
+            if let answer = try await query(member, session) { answers.append((member.name, answer)) }
         }
         guard let (first, explanation) = answers.first else { throw .failed("no member could be asked") }
         let others = answers.dropFirst().filter { $0.1.value != explanation.value }.map { name, other in
@@ -49,20 +49,20 @@ struct ExplainCommand: ControlCommand {
 
     /// Queries one member. If that fails, it prints the error and returns nil. An unknown setting name ends the
     /// command, because it would be unknown on every member.
-    private func ask(_ member: Member, _ session: ControlSession) async throws(ControlError) -> SettingExplanation? {
-        let answer: HTTPAnswer
+    private func query(_ member: Member, _ session: ControlSession) async throws(ControlError) -> SettingExplanation? {
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             let name = key.urlEscaped(keepingSlashes: false)
             answer = try await session.send(.get, "setting?name=\(name)", to: member, within: .seconds(10))
         } catch {
-            session.terminal.complain("\(member.name) can't be asked: \(error)")
+            session.terminal.printError("\(member.name) can't be asked: \(error)")
             return nil
         }
         if answer.status == 404 { throw .failed(answer.text) }
         if let found = answer.json.flatMap(SettingExplanation.init(json:)) { return found }
         let why =
             answer.status == 401 ? "it wants a login (ctl.authentication)" : "it runs Patroni, or an older version"
-        session.terminal.complain("\(member.name) can't be asked: \(why)")
+        session.terminal.printError("\(member.name) can't be asked: \(why)")
         return nil
     }
 
@@ -81,7 +81,7 @@ extension SettingExplanation {
 
     /// Returns the value, followed by the layers that set it in order of precedence.
     func text(at member: MemberName) -> String {
-        let width = layers.map(\.value.columns).reduce(0, max)
+        let width = layers.map(\.value.displayWidth).reduce(0, max)
         let lines = layers.map { layer in
             let words =
                 switch layer.weight {

@@ -23,7 +23,7 @@ struct FailoverCommand: ControlCommand {
         try await LeaderChange(
             kind: .failover, scope: scope, group: group.number, leader: nil, candidate: candidate, scheduled: nil,
             isForced: force.isForced
-        ).carryOut(session)
+        ).run(session)
     }
 }
 
@@ -48,7 +48,7 @@ struct SwitchoverCommand: ControlCommand {
         try await LeaderChange(
             kind: .switchover, scope: scope, group: group.number, leader: leader, candidate: candidate,
             scheduled: scheduled, isForced: force.isForced
-        ).carryOut(session)
+        ).run(session)
     }
 }
 
@@ -64,24 +64,24 @@ private struct LeaderChange {
     let scheduled: String?
     let isForced: Bool
 
-    func carryOut(_ session: ControlSession) async throws(ControlError) {
+    func run(_ session: ControlSession) async throws(ControlError) {
         var change = self
         var view = try await session.cluster(scope, group)
         session.showMembers(view, heading: "Current cluster topology\n")
         if view.isCitus, group == nil {
-            change.group = try await askForGroup(session)
+            change.group = try await promptForGroup(session)
             view = try await session.cluster(scope, change.group)
         }
-        if kind == .switchover { change.leader = try await leader(view, session) }
-        change.candidate = try await candidate(view, session)
+        if kind == .switchover { change.leader = try await resolveLeader(view, session) }
+        change.candidate = try await resolveCandidate(view, session)
         try await confirmAsynchronous(change.candidate, view, session)
-        let schedule = try await schedule(view, session)
+        let schedule = try await resolveSchedule(view, session)
         try await confirm(schedule, view, session)
-        try await change.order(schedule, view, session)
+        try await change.submit(schedule, view, session)
     }
 
-    private func askForGroup(_ session: ControlSession) async throws(ControlError) -> Int {
-        if isForced { throw .failed(GroupOption.isMissing) }
+    private func promptForGroup(_ session: ControlSession) async throws(ControlError) -> Int {
+        if isForced { throw .failed(GroupOption.missingGroupMessage) }
         while true {
             let answer = try await session.terminal.prompt("Citus group")
             if let group = Int(answer) { return group }
@@ -89,7 +89,7 @@ private struct LeaderChange {
         }
     }
 
-    private func leader(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String {
+    private func resolveLeader(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String {
         guard let current = view.leaderName?.text else { throw .failed("This cluster has no leader") }
         var named = leader ?? current
         if leader == nil, !isForced {
@@ -100,8 +100,8 @@ private struct LeaderChange {
         return named
     }
 
-    private func candidate(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String? {
-        let names = view.cluster.members.filter { $0.name != view.leaderName && $0.mayLead }.map(\.name.text).sorted()
+    private func resolveCandidate(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String? {
+        let names = view.cluster.members.filter { $0.name != view.leaderName && $0.isEligibleForPromotion }.map(\.name.text).sorted()
         if names.isEmpty { throw .failed("No candidates found to \(kind.rawValue) to") }
         var named = candidate
         if named == nil, !isForced {
@@ -126,10 +126,10 @@ private struct LeaderChange {
             !view.cluster.sync.contains(MemberName(candidate))
         else { return }
         let question = "Are you sure you want to failover to the asynchronous node \(candidate)?"
-        try await session.terminal.require(question, else: "Aborting failover")
+        try await session.terminal.requireConfirmation(question, else: "Aborting failover")
     }
 
-    private func schedule(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> ScheduledTime? {
+    private func resolveSchedule(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> ScheduledTime? {
         guard kind == .switchover else { return nil }
         var answer = scheduled
         if answer == nil, !isForced {
@@ -137,7 +137,7 @@ private struct LeaderChange {
             answer = try await session.terminal.prompt(
                 "When should the switchover take place (e.g. \(example) ) ", default: "now")
         }
-        guard let schedule = try LocalTime.schedule(answer, now: session.now) else { return nil }
+        guard let schedule = try LocalTime.parseSchedule(answer, now: session.now) else { return nil }
         if view.settings.isPaused { throw .failed("Can't schedule switchover in the paused state") }
         return schedule
     }
@@ -151,12 +151,12 @@ private struct LeaderChange {
             schedule.map { "schedule switchover of cluster \(scope) at \($0.iso)" }
             ?? "\(kind.rawValue) cluster \(scope)"
         let refusal = schedule == nil ? "Aborting \(kind.rawValue)" : "Aborting scheduled \(kind.rawValue)"
-        try await session.terminal.require("Are you sure you want to \(question)\(demotion)?", else: refusal)
+        try await session.terminal.requireConfirmation("Are you sure you want to \(question)\(demotion)?", else: refusal)
     }
 
     /// Sends the request to the leader's REST API, or to the candidate's if there is no leader. If that fails, it
     /// writes the request to the DCS.
-    private func order(_ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession)
+    private func submit(_ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession)
         async throws(ControlError)
     {
         var body: JSONObject = ["candidate": JSON(candidate)]
@@ -164,7 +164,7 @@ private struct LeaderChange {
         body["scheduled_at"] = schedule.map { .string($0.iso) }
         let target =
             view.leaderName == nil ? view.cluster.member(candidate.map { MemberName($0) }) : view.cluster.leaderMember
-        if let target, let answer = await ask(target, body, session) {
+        if let target, let answer = await post(target, body, session) {
             guard answer.status == 200 || answer.status == 202 else {
                 let word = kind == .failover ? "Failover" : "Switchover"
                 session.terminal.echo("\(word) failed, details: \(answer.status), \(answer.text)")
@@ -175,23 +175,23 @@ private struct LeaderChange {
                 }
                 return
             }
-            let after = try await session.cluster(as: view)
-            session.terminal.echo("\(stamp(session)) \(answer.text)")
+            let after = try await session.refresh(view)
+            session.terminal.echo("\(timestamp(session)) \(answer.text)")
             session.showMembers(after)
             return
         }
         session.logger.warning("Failing over to DCS")
-        session.terminal.echo("\(stamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
+        session.terminal.echo("\(timestamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
         let request = FailoverRequest(
             leader: leader.map { MemberName($0) },
             candidate: candidate.flatMap { $0.isEmpty ? nil : MemberName($0) }, scheduledAt: schedule)
-        let outcome = await (try session.store(scope, group)).writeFailover(
+        let outcome = await (try session.dcs(scope, group)).writeFailover(
             request, ifVersion: nil, by: session.deadline())
-        try session.check(outcome)
+        try session.requireWritten(outcome)
         session.showMembers(view)
     }
 
-    private func ask(_ member: Member, _ body: JSONObject, _ session: ControlSession) async -> HTTPAnswer? {
+    private func post(_ member: Member, _ body: JSONObject, _ session: ControlSession) async -> HTTPClientResponse? {
         do throws(HTTPFailure) {
             let answer = try await session.send(.post, kind.rawValue, to: member, body: body, within: .seconds(600))
             if answer.status == 501, kind == .switchover, answer.text.contains("Server does not support this operation")
@@ -205,12 +205,12 @@ private struct LeaderChange {
         }
     }
 
-    private func stamp(_ session: ControlSession) -> String { LocalTime.stamp(session.now, digits: 5) }
+    private func timestamp(_ session: ControlSession) -> String { LocalTime.timestamp(session.now, digits: 5) }
 }
 
 extension ControlSession {
     /// Throws unless the write is known to have succeeded.
-    func check(_ outcome: WriteOutcome) throws(ControlError) {
+    func requireWritten(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {
         case .written: return
         case .conflict: throw .failed("Another client changed the same key at the same time: nothing was written")

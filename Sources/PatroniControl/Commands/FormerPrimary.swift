@@ -6,12 +6,12 @@ import PatroniPlatform
 import PatroniPorts
 
 /// Resuming is safe if the former primary's agent responds and reports that PostgreSQL is not running as a primary.
-enum FormerPrimary {
+enum FormerPrimaryCheck {
     /// Returns why a primary might be running that will not notice the end of maintenance mode, or nil if there is no
     /// such risk.
     static func problem(in view: ClusterView, _ session: ControlSession) async -> String? {
         if view.settings.isStandbyCluster { return nil }
-        let reports = await view.cluster.members.askAll { member in
+        let reports = await view.cluster.members.queryAll { member in
             await session.page("patroni", of: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
         }
         return problem(in: view.cluster, reports: reports.compactMapValues(\.self))

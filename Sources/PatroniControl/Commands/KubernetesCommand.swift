@@ -37,35 +37,35 @@ struct MigrateLabelsCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.scope(clusterName)
-        let configuration = session.configuration.storeConfiguration(
+        let configuration = session.configuration.dcsConfiguration(
             scope: scope, group: session.configuration.citus?.group)
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             guard let api = try KubernetesOperator(configuration, time: session.time, logger: session.logger) else {
-                throw StoreFailure(.denied, "the configuration has no section kubernetes")
+                throw DCSError(.denied, "the configuration has no section kubernetes")
             }
-            let result = await Result.of { () async throws(StoreFailure) in try await migrate(api, session) }
+            let result = await Result.of { () async throws(DCSError) in try await migrate(api, session) }
             await api.close()
             try result.get()
         } catch { throw .failed(error.explanation) }
     }
 
-    private func migrate(_ api: KubernetesOperator, _ session: ControlSession) async throws(StoreFailure) {
+    private func migrate(_ api: KubernetesOperator, _ session: ControlSession) async throws(DCSError) {
         guard let migration = api.migration(temporaryLabel: temporaryLabel) else {
-            throw StoreFailure(.denied, "no temporary label: set kubernetes.tmp_role_label or give --temporary-label")
+            throw DCSError(.denied, "no temporary label: set kubernetes.tmp_role_label or give --temporary-label")
         }
         let obstacles = migration.obstacles(step.step, pods: try await api.pods())
         for line in obstacles { session.terminal.echo("Not ready: \(line)") }
         if !obstacles.isEmpty, !force.isForced, !dryRun {
-            throw StoreFailure(.denied, "Nothing was changed: clients would find no server (--force changes anyway)")
+            throw DCSError(.denied, "Nothing was changed: clients would find no server (--force changes anyway)")
         }
-        let turns = migration.turns(step.step, try await api.services())
-        if turns.isEmpty { session.terminal.echo("No Service is to be changed") }
-        for turn in turns {
-            let change = "Service \(turn.service): selects by \(turn.name)=\(turn.value) instead of \(turn.removed)"
+        let selectorChanges = migration.selectorChanges(step.step, try await api.services())
+        if selectorChanges.isEmpty { session.terminal.echo("No Service is to be changed") }
+        for selectorChange in selectorChanges {
+            let change = "Service \(selectorChange.service): selects by \(selectorChange.name)=\(selectorChange.value) instead of \(selectorChange.removedLabel)"
             if dryRun {
                 session.terminal.echo("Would change \(change)")
             } else {
-                try await api.carryOut(turn)
+                try await api.apply(selectorChange)
                 session.terminal.echo("Changed \(change)")
             }
         }

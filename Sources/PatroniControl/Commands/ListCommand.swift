@@ -25,7 +25,7 @@ struct ListCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await MemberListing(
             names: clusterNames, group: group.number, isExtended: extended, printsTime: printsTime,
-            shape: .list(format),
+            layout: .list(format),
             interval: watch.seconds
         ).show(session)
     }
@@ -42,7 +42,7 @@ struct TopologyCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await MemberListing(
-            names: clusterNames, group: group.number, shape: .topology, interval: watch.seconds
+            names: clusterNames, group: group.number, layout: .topology, interval: watch.seconds
         ).show(session)
     }
 }
@@ -53,7 +53,7 @@ private struct MemberListing {
     var group: Int?
     var isExtended = false
     var printsTime = false
-    var shape: MemberTable.Shape
+    var layout: MemberTable.Layout
     var interval: Double?
 
     func show(_ session: ControlSession) async throws(ControlError) {
@@ -65,11 +65,11 @@ private struct MemberListing {
         while true {
             let start = session.time.now
             if interval != nil { session.terminal.clear() }
-            if printsTime { session.terminal.echo(LocalTime.stamp(session.now)) }
+            if printsTime { session.terminal.echo(LocalTime.timestamp(session.now)) }
             for name in names {
                 let view = try await session.cluster(name, group)
-                for complaint in view.groups.flatMap(\.cluster.complaints) { session.logger.info("\(complaint)") }
-                session.terminal.write(MemberTable(view: view, isExtended: isExtended, shape: shape).text())
+                for complaint in view.groups.flatMap(\.cluster.warnings) { session.logger.info("\(complaint)") }
+                session.terminal.write(MemberTable(view: view, isExtended: isExtended, layout: layout).text())
             }
             guard let interval, !Task.isCancelled else { return }
             await session.time.sleep(until: start + .milliseconds(Int64(interval * 1000)))

@@ -11,7 +11,7 @@ import PatroniSupport
 extension ControlSession {
     /// Prints one line about a response, and returns whether the request succeeded.
     @discardableResult
-    func report(_ answer: HTTPAnswer, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false) -> Bool {
+    func report(_ answer: HTTPClientResponse, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false) -> Bool {
         if answer.status >= 400 {
             terminal.echo("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
             return false
@@ -39,7 +39,7 @@ struct ReloadCommand: ControlCommand {
         let members = try await selection.pick(memberNames, from: view, session)
         try await selection.confirm(members, session)
         for member in members {
-            let answer = try await session.demand(.post, "reload", to: member)
+            let answer = try await session.sendOrFail(.post, "reload", to: member)
             switch answer.status {
             case 200: session.terminal.echo("No changes to apply on member \(member.name)")
             case 202:
@@ -89,7 +89,7 @@ struct FlushCommand: ControlCommand {
         try await selection.confirm(members, session)
         for member in members {
             if member.scheduledRestart != nil {
-                let answer = try await session.demand(.delete, "restart", to: member)
+                let answer = try await session.sendOrFail(.delete, "restart", to: member)
                 session.report(answer, "flush scheduled restart", member)
             } else {
                 session.terminal.echo("No scheduled restart for member \(member.name)")
@@ -118,9 +118,9 @@ struct FlushCommand: ControlCommand {
         }
         session.logger.warning("Failing over to DCS")
         session.terminal.echo(
-            "\(LocalTime.stamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)")
-        let outcome = await (try session.store(view.scope, view.part.group)).writeFailover(
+            "\(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)")
+        let outcome = await (try session.dcs(view.scope, view.groupSelection.group)).writeFailover(
             nil, ifVersion: request.version, by: session.deadline())
-        try session.check(outcome)
+        try session.requireWritten(outcome)
     }
 }

@@ -17,7 +17,7 @@ struct PauseCommand: ControlCommand {
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await PauseSwitch(isPause: true, waits: wait).turn(
+        try await MaintenanceModeChange(isPause: true, shouldWait: wait).run(
             try session.scope(clusterName), session.group(group), session)
     }
 }
@@ -33,20 +33,20 @@ struct ResumeCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await PauseSwitch(isPause: false, waits: wait, isForced: force.isForced).turn(
+        try await MaintenanceModeChange(isPause: false, shouldWait: wait, isForced: force.isForced).run(
             try session.scope(clusterName), session.group(group), session)
     }
 }
 
-private struct PauseSwitch {
+private struct MaintenanceModeChange {
     let isPause: Bool
-    let waits: Bool
+    let shouldWait: Bool
     var isForced = false
 
-    private var word: String { isPause ? "pause" : "resume" }
-    private var success: String { "Success: cluster management is \(isPause ? "paused" : "resumed")" }
+    private var commandName: String { isPause ? "pause" : "resume" }
+    private var successMessage: String { "Success: cluster management is \(isPause ? "paused" : "resumed")" }
 
-    func turn(_ scope: String, _ group: Int?, _ session: ControlSession) async throws(ControlError) {
+    func run(_ scope: String, _ group: Int?, _ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(scope, group)
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
@@ -56,20 +56,20 @@ private struct PauseSwitch {
                 needsCheck = false
                 try await confirmRisk(view, session)
             }
-            let answer: HTTPAnswer
-            do throws(HTTPFailure) { answer = try await ask(member, session) } catch {
+            let answer: HTTPClientResponse
+            do throws(HTTPFailure) { answer = try await sendPatch(member, session) } catch {
                 session.logger.warning("\(error)")
                 session.logger.warning("Member \(member.name) is not accessible")
                 continue
             }
             if answer.status != 200 {
                 session.terminal.echo(
-                    "Failed: \(word) cluster management status code=\(answer.status), (\(answer.text))")
+                    "Failed: \(commandName) cluster management status code=\(answer.status), (\(answer.text))")
                 throw .failed("The cluster is \(isPause ? "not" : "still") paused")
-            } else if waits {
+            } else if shouldWait {
                 try await waitUntilRecognized(view, session)
             } else {
-                session.terminal.echo(success)
+                session.terminal.echo(successMessage)
             }
             return
         }
@@ -79,21 +79,21 @@ private struct PauseSwitch {
     /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal it only warns, because
     /// scripts must be able to resume after a real failure.
     private func confirmRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        guard let problem = await FormerPrimary.problem(in: view, session) else { return }
-        session.terminal.complain(
+        guard let problem = await FormerPrimaryCheck.problem(in: view, session) else { return }
+        session.terminal.printError(
             """
             WARNING: resuming might cause split-brain: \(problem).
             A primary that cannot reach the DCS stays in maintenance mode and continues to accept writes after another member is promoted.
             HINT: Make sure that PostgreSQL is stopped on the former primary, or restore its connection to the DCS.
             """)
         guard session.terminal.isInteractive, !isForced else { return }
-        try await session.terminal.require(
+        try await session.terminal.requireConfirmation(
             "Are you sure you want to resume cluster \(view.scope)?", else: "Aborting resume")
     }
 
     /// Sends the request, and retries on status 409, which means that another client changed the configuration
     /// concurrently.
-    private func ask(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPAnswer {
+    private func sendPatch(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPClientResponse {
         let end = session.deadline()
         while true {
             let answer = try await session.send(.patch, "config", to: member, body: ["pause": isPause ? true : nil])
@@ -105,12 +105,12 @@ private struct PauseSwitch {
     /// Waits until all members have applied the change. Members that no longer update their key are not reported as
     /// failures (CTL-133).
     private func waitUntilRecognized(_ old: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        session.terminal.echo("'\(word)' request sent, waiting until it is recognized by all nodes")
+        session.terminal.echo("'\(commandName)' request sent, waiting until it is recognized by all nodes")
         let before = old.cluster.members.filter { $0.apiURL != nil }
         let loopWait = old.settings.loopWait
         let end = session.deadline(loopWait + .seconds(1))
         while true {
-            let members = try await session.cluster(as: old).cluster.members
+            let members = try await session.refresh(old).cluster.members
             let missing = members.filter { member in
                 member.isPaused != isPause && before.contains { $0.name == member.name }
             }
@@ -125,6 +125,6 @@ private struct PauseSwitch {
             }
             await session.time.sleep(until: session.deadline(.seconds(1)))
         }
-        session.terminal.echo(success)
+        session.terminal.echo(successMessage)
     }
 }

@@ -29,7 +29,7 @@ struct HistoryCommand: ControlCommand {
             })
         session.terminal.write(
             format == .pretty
-                ? table.prettyText(right: ["TL", "LSN"]) : table.machineText(format, leavesOutEmpty: false))
+                ? table.prettyText(right: ["TL", "LSN"]) : table.machineText(format, omittingEmpty: false))
     }
 }
 
@@ -84,7 +84,7 @@ struct VersionCommand: ControlCommand {
 
     /// Percona's operator parses everything after "patronictl version " as a version number.
     private var ownVersion: String { "patronictl version \(PatroniVersion.text)" }
-    var answerAlone: String? { clusterName == nil ? ownVersion : nil }
+    var standaloneOutput: String? { clusterName == nil ? ownVersion : nil }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         session.terminal.echo(ownVersion)
@@ -102,7 +102,7 @@ struct VersionCommand: ControlCommand {
             guard let page = answer.json, page.object != nil else {
                 return "failed to get version: the answer (status \(answer.status)) is no JSON object"
             }
-            let server = page["server_version"]?.int.map { " PostgreSQL \(Self.postgres($0))" } ?? ""
+            let server = page["server_version"]?.int.map { " PostgreSQL \(Self.formatPostgresVersion($0))" } ?? ""
             let program = ProgramVersion(page["program"]).map { " (\($0))" } ?? ""
             return "Patroni \(page["patroni"]?["version"]?.pythonText ?? "None")\(server)\(program)"
         } catch {
@@ -111,7 +111,7 @@ struct VersionCommand: ControlCommand {
     }
 
     /// Formats a version number, such as `150018` as `15.18` and `90624` as `9.6.24`.
-    static func postgres(_ number: Int64) -> String {
+    static func formatPostgresVersion(_ number: Int64) -> String {
         number < 100_000
             ? "\(number / 10000).\(number / 100 % 100).\(number % 100)" : "\(number / 10000).\(number % 100)"
     }

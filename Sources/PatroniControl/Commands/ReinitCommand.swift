@@ -27,15 +27,15 @@ struct ReinitCommand: ControlCommand {
         var selection = MemberSelection("reinitialize", role: .replica, isForced: force.isForced)
         selection.roleText = "replica"
         let members = try await selection.pick(memberNames, from: view, session)
-        if !force.isForced, let leader = view.cluster.leaderMember, let cost = await session.copyCost(leader) {
+        if !force.isForced, let leader = view.cluster.leaderMember, let cost = await session.reinitCost(leader) {
             session.terminal.echo("A new copy carries \(cost).")
         }
         try await selection.confirm(members, session)
-        var waiting: [CopyUnderway] = []
+        var waiting: [ReinitProgress] = []
         for member in members {
             // A failure from before this request must not be attributed to it.
-            let known = await wait ? session.lastFailure(member) : nil
-            if try await start(member, session), wait { waiting.append(CopyUnderway(member: member, known: known)) }
+            let previousFailure = await wait ? session.lastFailure(member) : nil
+            if try await start(member, session), wait { waiting.append(ReinitProgress(member: member, previousFailure: previousFailure)) }
         }
         try await waitUntilDone(waiting, session)
     }
@@ -43,7 +43,7 @@ struct ReinitCommand: ControlCommand {
     private func start(_ member: Member, _ session: ControlSession) async throws(ControlError) -> Bool {
         var body: JSONObject = ["force": .bool(force.isForced), "from_leader": .bool(fromLeader)]
         while true {
-            let answer = try await session.demand(
+            let answer = try await session.sendOrFail(
                 .post, "reinitialize", to: member, body: body, within: .seconds(3600))
             if session.report(answer, "reinitialize", member) { return true }
             let refusal = ReinitRefusal(body: answer.text, headerValue: answer.header(ReinitRefusal.headerName))
@@ -54,7 +54,7 @@ struct ReinitCommand: ControlCommand {
         }
     }
 
-    private func waitUntilDone(_ copies: [CopyUnderway], _ session: ControlSession) async throws(ControlError) {
+    private func waitUntilDone(_ copies: [ReinitProgress], _ session: ControlSession) async throws(ControlError) {
         var waiting = copies
         var shown = 0
         var failed: [String] = []
@@ -65,18 +65,18 @@ struct ReinitCommand: ControlCommand {
                 shown = waiting.count
             }
             await session.time.sleep(until: session.deadline(.seconds(2)))
-            var left: [CopyUnderway] = []
+            var stillRunning: [ReinitProgress] = []
             for var copy in waiting {
                 let name = copy.member.name
-                switch try await copy.look(session) {
-                case .underway: left.append(copy)
+                switch try await copy.poll(session) {
+                case .running: stillRunning.append(copy)
                 case .done: session.terminal.echo("Reinitialize is completed on: \(name)")
                 case .failed(let why):
                     session.terminal.echo("Failed: reinitialize for member \(name): \(why)")
                     failed.append(name.text)
                 }
             }
-            waiting = left
+            waiting = stillRunning
         }
         if failed.isEmpty { return }
         throw .failed(
@@ -86,42 +86,42 @@ struct ReinitCommand: ControlCommand {
 }
 
 /// Tracks a running reinitialization through the replica's REST API.
-private struct CopyUnderway {
+private struct ReinitProgress {
     enum Progress {
-        case underway, done
+        case running, done
         case failed(String)
     }
 
     let member: Member
     /// The member's last failure before this request.
-    let known: JSON?
-    var idleLooks = 0
+    let previousFailure: JSON?
+    var idlePolls = 0
 
     /// Checks the progress. A member retries a failed clone immediately, so its state alone might never show the
     /// failure.
-    mutating func look(_ session: ControlSession) async throws(ControlError) -> Progress {
-        if let failure = await session.lastFailure(member), failure != known {
+    mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
+        if let failure = await session.lastFailure(member), failure != previousFailure {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
         }
-        let answer = try await session.demand(.get, "patroni", to: member)
+        let answer = try await session.sendOrFail(.get, "patroni", to: member)
         let state = answer.json?["state"]?.string ?? "unknown"
         switch MemberState(rawValue: state) {
         case .running: return .done
         case .creatingReplica, .starting, .restarting:
-            idleLooks = 0
-            return .underway
+            idlePolls = 0
+            return .running
         default:
             // The member is briefly idle between two steps of the reinitialization.
-            idleLooks += 1
-            return idleLooks < 5 ? .underway : .failed("PostgreSQL is in state \"\(state)\"")
+            idlePolls += 1
+            return idlePolls < 5 ? .running : .failed("PostgreSQL is in state \"\(state)\"")
         }
     }
 }
 
 extension ControlSession {
     /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
-    fileprivate func copyCost(_ leader: Member) async -> String? {
-        WriteReport(json: await page("writes", of: leader, within: .seconds(3)))?.dataSize.map(CopyAdvice.cost)
+    fileprivate func reinitCost(_ leader: Member) async -> String? {
+        WriteReport(json: await page("writes", of: leader, within: .seconds(3)))?.dataSize.map(ReinitAdvice.cost)
     }
 
     /// Returns the member's last failed job, or nil if it reports none. Patroni never reports one.

@@ -15,8 +15,8 @@ struct RemoveCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(clusterName, group.number)
-        if view.isCitus, group.number == nil { throw .failed(GroupOption.isMissing) }
-        session.terminal.write(MemberTable(view: view, shape: .list(format)).text())
+        if view.isCitus, group.number == nil { throw .failed(GroupOption.missingGroupMessage) }
+        session.terminal.write(MemberTable(view: view, layout: .list(format)).text())
         let name = try await session.terminal.prompt("Please confirm the cluster name to remove")
         if name != clusterName { throw .failed("Cluster names specified do not match") }
         let message = "Yes I am aware"
@@ -28,7 +28,7 @@ struct RemoveCommand: ControlCommand {
                 "This cluster currently is healthy. Please specify the leader name to continue")
             if typed != leader.text { throw .failed("You did not specify the current leader of the cluster") }
         }
-        try session.check(
-            await (try session.store(clusterName, group.number)).deleteCluster(by: session.deadline(.seconds(30))))
+        try session.requireWritten(
+            await (try session.dcs(clusterName, group.number)).deleteCluster(by: session.deadline(.seconds(30))))
     }
 }

@@ -41,13 +41,13 @@ struct RestartCommand: ControlCommand {
             answer = try await session.terminal.prompt(
                 "When should the restart take place (e.g. \(LocalTime.example(after: session.now))) ", default: "now")
         }
-        let schedule = try LocalTime.schedule(answer, now: session.now)
+        let schedule = try LocalTime.parseSchedule(answer, now: session.now)
         if pending, schedule == nil { members = members.filter(\.pendingRestart) }
         // Pick a pseudo-random member, using the low digits of the clock.
         if onlyOne, !members.isEmpty {
             members = [members[Int(session.time.now.nanoseconds.magnitude / 1000 % UInt64(members.count))]]
         }
-        try await selection.confirm(members, at: schedule, whatIsPending: pending, session)
+        try await selection.confirm(members, at: schedule, pendingOnly: pending, session)
         let body = try await body(schedule, view, session)
         for member in members { try await restart(member, body, session) }
     }
@@ -63,7 +63,7 @@ struct RestartCommand: ControlCommand {
         var body = JSONObject()
         if pending { body["restart_pending"] = true }
         if let limit, !limit.isEmpty {
-            if let problem = Self.complaint(aboutVersion: limit) { throw .failed(problem) }
+            if let problem = Self.validationError(forVersion: limit) { throw .failed(problem) }
             body["postgres_version"] = .string(limit)
         }
         if let schedule {
@@ -75,7 +75,7 @@ struct RestartCommand: ControlCommand {
     }
 
     /// Returns an error message unless the version has the form `9.5.2`, or `10.1` for PostgreSQL 10 and later.
-    static func complaint(aboutVersion text: String) -> String? {
+    static func validationError(forVersion text: String) -> String? {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
         guard parts.allSatisfy({ $0 != nil }), let major = parts.first ?? nil else {
             return "Invalid PostgreSQL version: \(text)"
@@ -86,10 +86,10 @@ struct RestartCommand: ControlCommand {
 
     private func restart(_ member: Member, _ body: JSONObject, _ session: ControlSession) async throws(ControlError) {
         if body["schedule"] != nil, force.isForced, member.scheduledRestart != nil {
-            let answer = try await session.demand(.delete, "restart", to: member)
+            let answer = try await session.sendOrFail(.delete, "restart", to: member)
             session.report(answer, "flush scheduled restart", member, isSilentOnSuccess: true)
         }
-        let answer = try await session.demand(.post, "restart", to: member, body: body, within: .seconds(3600))
+        let answer = try await session.sendOrFail(.post, "restart", to: member, body: body, within: .seconds(3600))
         switch answer.status {
         case 200: session.terminal.echo("Success: restart on member \(member.name)")
         case 202: session.terminal.echo("Success: restart scheduled on member \(member.name)")

@@ -22,55 +22,55 @@ struct WhyCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let (scope, group) = (try session.scope(clusterName), session.group(group))
-        var look = ClusterLook(scope, group, session)
-        try await look.readStore(within: .seconds(5))
+        var poller = ClusterPoller(scope, group, session)
+        try await poller.readDCS(within: .seconds(5))
         // The members can report their transitions even if the DCS is unreachable.
-        if memberName == nil || look.facts.storeTrouble != nil { await look.askMembers() }
-        let facts = look.facts
+        if memberName == nil || poller.facts.dcsError != nil { await poller.queryMembers() }
+        let facts = poller.facts
         var members = facts.cluster.members
-        if let trouble = facts.storeTrouble, members.isEmpty { throw .failed(trouble) }
+        if let trouble = facts.dcsError, members.isEmpty { throw .failed(trouble) }
         if let memberName {
             members = members.filter { $0.name.text == memberName }
             if members.isEmpty { throw .failed("\(memberName) is not a member of cluster") }
         }
         var report = WhyReport(
-            scope: scope, leader: facts.cluster.leaderName, isAboutOneMember: memberName != nil, answers: [])
+            scope: scope, leader: facts.cluster.leaderName, isAboutOneMember: memberName != nil, responses: [])
         for member in members {
-            if let account = look.accounts[member.name] {
-                report.answers.append(account)
+            if let account = poller.whyResponses[member.name] {
+                report.responses.append(account)
             } else {
-                report.answers.append(await session.why(member))
+                report.responses.append(await session.fetchWhy(member))
             }
         }
         if memberName == nil { report.headline = Assessment(facts).headline(at: session.now) }
-        report.isStoreSilent = facts.storeTrouble != nil
+        report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
-        if report.answers.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
+        if report.responses.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
     }
 }
 
 extension ControlSession {
     /// Fetches a member's report of its recent transitions.
-    func why(_ member: Member) async -> WhyReport.Answer {
+    func fetchWhy(_ member: Member) async -> WhyReport.Response {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
             guard let page = answer.json, page["recent"] != nil else {
-                return WhyReport.Answer(member: member.name, kind: .keepsNoRecord)
+                return WhyReport.Response(member: member.name, kind: .unsupported)
             }
-            return WhyReport.Answer(member: member.name, kind: .page(page))
+            return WhyReport.Response(member: member.name, kind: .page(page))
         } catch {
-            return WhyReport.Answer(member: member.name, kind: .unreachable("\(error)"))
+            return WhyReport.Response(member: member.name, kind: .unreachable("\(error)"))
         }
     }
 }
 
 /// The members' responses to `GET /why`, combined into one report.
 struct WhyReport: Sendable {
-    struct Answer: Sendable {
+    struct Response: Sendable {
         enum Kind: Sendable {
             case page(JSON)
             /// The member responded but has no `/why` endpoint, because it runs Patroni or an older version.
-            case keepsNoRecord
+            case unsupported
             case unreachable(String)
         }
 
@@ -78,13 +78,13 @@ struct WhyReport: Sendable {
         var kind: Kind
 
         var page: JSON? { if case .page(let page) = kind { page } else { nil } }
-        var lastChange: Story? { Story(json: page?["last_change"]) }
-        var lastLeaderChange: Story? { Story(json: page?["last_leader_change"]) }
+        var lastChange: TransitionReport? { TransitionReport(json: page?["last_change"]) }
+        var lastLeaderChange: TransitionReport? { TransitionReport(json: page?["last_leader_change"]) }
         /// The reason why this member provided no report, if any.
-        var complaint: String? {
+        var errorMessage: String? {
             switch kind {
             case .page: nil
-            case .keepsNoRecord: "\(member) keeps no flight record: it runs another program, or an older version"
+            case .unsupported: "\(member) keeps no flight record: it runs another program, or an older version"
             case .unreachable(let why): "\(member) can't be asked: \(why)"
             }
         }
@@ -93,18 +93,18 @@ struct WhyReport: Sendable {
     var scope: String
     var leader: MemberName?
     var isAboutOneMember: Bool
-    var answers: [Answer]
+    var responses: [Response]
     /// The cluster's current state, as `top` summarizes it.
     var headline: Headline?
     /// Whether the DCS is unreachable, so that the leader is unknown.
-    var isStoreSilent = false
+    var isDCSUnreachable = false
 
     /// The last leader change as reported by the new leader or, if that is unreachable, by the member that recorded it
     /// last.
-    private var leaderChange: Story? {
+    private var leaderChange: TransitionReport? {
         // Ignore reports about an earlier leader, which would contradict the headline. They can appear if a member is
         // unreachable or its clock is ahead.
-        let all = answers.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
+        let all = responses.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
         return all.filter(\.isTakeover).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
     }
 
@@ -114,42 +114,42 @@ struct WhyReport: Sendable {
         var parts: [String] = []
         if let headline {
             let items = headline.items.map { "  - \($0)\n" }.joined()
-            parts.append("\(headline.says)\n\(headline.todo)\n\(items)")
+            parts.append("\(headline.message)\n\(headline.advice)\n\(items)")
         }
-        if leader == nil, !isStoreSilent { parts.append(nobodyLeads) }
-        for answer in answers {
+        if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
+        for answer in responses {
             if let trouble = answer.page?["trouble"]?.string { parts.append("\(answer.member) says: \(trouble)\n") }
         }
         if isAboutOneMember {
-            for answer in answers where answer.page != nil {
+            for answer in responses where answer.page != nil {
                 let stories = [
                     answer.lastChange, answer.lastLeaderChange == answer.lastChange ? nil : answer.lastLeaderChange,
                 ]
-                let told = stories.compactMap { $0?.text(zone: zone) }
-                parts += told.isEmpty ? ["Nothing has changed at \(answer.member) that it knows of.\n"] : told
+                let texts = stories.compactMap { $0?.text(zone: zone) }
+                parts += texts.isEmpty ? ["Nothing has changed at \(answer.member) that it knows of.\n"] : texts
             }
         } else {
             let change = leaderChange
             let whose = leader.map { "how \($0) became the leader" } ?? "a change of leader"
             parts.append(change?.text(zone: zone) ?? "No member that could be asked has seen \(whose).\n")
-            let others = answers.compactMap { answer -> String? in
+            let others = responses.compactMap { answer -> String? in
                 guard answer.member != change?.member, let story = answer.lastChange else { return nil }
                 let last = story.lines.last.map { ": \($0.text)" } ?? ""
-                return "\(story.ended.clock(zone(story.ended)))  \(story.title)\(last)\n"
+                return "\(story.ended.timeOfDay(zone(story.ended)))  \(story.title)\(last)\n"
             }
             if !others.isEmpty { parts.append(others.joined()) }
             let lost = losses(since: change)
             if !lost.isEmpty { parts.append(lost.joined()) }
         }
-        if let sealing { parts.append(sealing) }
-        let complaints = answers.compactMap(\.complaint)
+        if let sealedFailoverNote { parts.append(sealedFailoverNote) }
+        let complaints = responses.compactMap(\.errorMessage)
         if !complaints.isEmpty { parts.append(complaints.map { $0 + "\n" }.joined()) }
         return parts.joined(separator: "\n")
     }
 
     /// Returns the transactions that the change lost, as reported by the former leaders that have rejoined.
-    private func losses(since change: Story?) -> [String] {
-        answers.compactMap { answer in
+    private func losses(since change: TransitionReport?) -> [String] {
+        responses.compactMap { answer in
             guard let lost = answer.page?["lost"], let text = lost["text"]?.string, let change,
                 let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
@@ -158,16 +158,16 @@ struct WhyReport: Sendable {
     }
 
     /// Why sealed failover is not possible, so that the next failover has to wait for the lease.
-    private var sealing: String? {
-        let page = answers.first { $0.member == leader }?.page
+    private var sealedFailoverNote: String? {
+        let page = responses.first { $0.member == leader }?.page
         return page?["sealed_failover"]?["obstacle"]?.string.map {
             "Sealed failover, which doesn't wait for the lease, is not possible: \($0).\n"
         }
     }
 
     /// Explains why there is no leader, with each member's view of all members.
-    private var nobodyLeads: String {
-        let views = answers.compactMap { answer -> String? in
+    private var noLeaderExplanation: String {
+        let views = responses.compactMap { answer -> String? in
             guard let members = answer.page?["nobody_leads"]?["members"]?.array else { return nil }
             let lines = members.compactMap { $0["text"]?.string.map { "    \($0)\n" } }
             return "  as \(answer.member) sees it:\n" + lines.joined()
@@ -178,9 +178,9 @@ struct WhyReport: Sendable {
     // MARK: JSON output
 
     var json: JSON {
-        let members = answers.map { answer -> JSON in
+        let members = responses.map { answer -> JSON in
             if let page = answer.page { return page }
-            return ["member": .string(answer.member.text), "error": .string(answer.complaint ?? "")]
+            return ["member": .string(answer.member.text), "error": .string(answer.errorMessage ?? "")]
         }
         if isAboutOneMember, let only = members.first { return only }
         return [
@@ -191,6 +191,6 @@ struct WhyReport: Sendable {
     }
 }
 
-extension WhyReport.Answer {
-    func clockAhead(of now: WallTime) -> Duration? { page.flatMap { MemberAnswer.clockAhead(in: $0, of: now) } }
+extension WhyReport.Response {
+    func clockAhead(of now: WallTime) -> Duration? { page.flatMap { MemberResponse.clockAhead(in: $0, of: now) } }
 }

@@ -8,32 +8,32 @@ import PatroniSupport
 
 struct Drill {
     let kind: DrillKind
-    let place: ClusterPlace
+    let address: ClusterAddress
     let forecast: Forecast
-    let target: String
+    let connectionString: String
     let session: ControlSession
 
     private var time: any TimeSource { session.time }
 
-    func carryOut(_ cluster: Cluster) async throws(ControlError) -> DrillReport {
+    func run(_ cluster: Cluster) async throws(ControlError) -> DrillReport {
         // The timestamp keeps the table name unique even if two drills run concurrently.
         let table = "patroni_drill_\(session.now.microseconds)"
-        let writer = DrillWriter(target, table: table, time: time)
-        _ = try await writer.ask("CREATE TABLE \(table) (row bigint PRIMARY KEY)", within: .zero)
+        let writer = DrillWriter(connectionString, table: table, time: time)
+        _ = try await writer.execute("CREATE TABLE \(table) (row bigint PRIMARY KEY)", within: .zero)
         let writing = Task { await writer.run() }
         let result = await Result.of { () async throws(ControlError) in try await measure(writer, cluster) }
-        writer.end()
+        writer.stop()
         await writing.value
         guard var report = try? result.get() else {
-            _ = try await writer.ask("DROP TABLE \(table)", within: .seconds(60))
+            _ = try await writer.execute("DROP TABLE \(table)", within: .seconds(60))
             return try result.get()
         }
-        let rows = try await writer.ask("SELECT row FROM \(table)", within: .seconds(60)).jsonRows
+        let rows = try await writer.execute("SELECT row FROM \(table)", within: .seconds(60)).jsonRows
         let kept = Set(rows.compactMap { $0.first?.int })
         let all = writer.acknowledged
-        report.acknowledged = all.count
-        report.lost = all.count { !kept.contains($0.number) }
-        _ = try await writer.ask("DROP TABLE \(table)", within: .seconds(60))
+        report.acknowledgedRows = all.count
+        report.lostRows = all.count { !kept.contains($0.number) }
+        _ = try await writer.execute("DROP TABLE \(table)", within: .seconds(60))
         return report
     }
 
@@ -41,21 +41,21 @@ struct Drill {
         guard let former = cluster.leaderMember else { throw .failed("no member leads") }
         try await wait("rows are written", .seconds(10), writer) { writer.acknowledged.count >= 50 }
         let (began, wall) = (time.now, session.now)
-        session.terminal.complain("\(LocalTime.stamp(wall)) \(kind.rawValue) of \(former.name)")
-        try await order(former)
-        let limit = (forecast.longestPause ?? .zero) * 2 + .seconds(60)
-        let leader = await successor(of: former.name, by: began + limit)
+        session.terminal.printError("\(LocalTime.timestamp(wall)) \(kind.rawValue) of \(former.name)")
+        try await trigger(former)
+        let limit = (forecast.maximumDowntime ?? .zero) * 2 + .seconds(60)
+        let leader = await waitForSuccessor(of: former.name, by: began + limit)
         try await wait("rows are written again", limit, writer) {
             // Keep writing after any pause for long enough to detect a second one.
             let last = writer.acknowledged.last?.at ?? began
             return last - began > .seconds(1)
                 && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }
         }
-        session.terminal.complain("\(LocalTime.stamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
+        session.terminal.printError("\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
         return DrillReport(
-            scope: place.scope, kind: kind, began: wall, forecast: forecast, leader: leader,
-            pause: Self.longestPause(writer.acknowledged.map(\.at), since: began), acknowledged: 0, lost: 0,
-            returned: await returned(former.name, since: began))
+            scope: address.scope, kind: kind, began: wall, forecast: forecast, leader: leader,
+            downtime: Self.longestPause(writer.acknowledged.map(\.at), since: began), acknowledgedRows: 0, lostRows: 0,
+            rejoinTime: await waitForRejoin(former.name, since: began))
     }
 
     /// Returns the longest gap between two consecutive acknowledged rows that ended after `began`.
@@ -63,9 +63,9 @@ struct Drill {
         zip(moments, moments.dropFirst()).filter { $1 >= began }.map { $1 - $0 }.max() ?? .zero
     }
 
-    private func order(_ leader: Member) async throws(ControlError) {
+    private func trigger(_ leader: Member) async throws(ControlError) {
         let body: JSONObject = kind == .failover ? ["failover": true] : ["leader": .string(leader.name.text)]
-        let answer = try await session.demand(
+        let answer = try await session.sendOrFail(
             .post, kind == .failover ? "drill" : "switchover", to: leader, body: body, within: .seconds(120))
         if answer.status == 501 {
             throw .failed("\(leader.name) runs a program that knows no drill; patronictl drill switchover works there")
@@ -73,9 +73,9 @@ struct Drill {
         if answer.status >= 300 { throw .failed("\(leader.name) refuses: \(answer.text)") }
     }
 
-    private func successor(of former: MemberName, by end: Moment) async -> MemberName? {
+    private func waitForSuccessor(of former: MemberName, by end: Moment) async -> MemberName? {
         while time.now < end {
-            if let view = try? await session.cluster(place.scope, place.group), let leader = view.leaderName,
+            if let view = try? await session.cluster(address.scope, address.group), let leader = view.leaderName,
                 leader != former
             {
                 return leader
@@ -85,10 +85,10 @@ struct Drill {
         return nil
     }
 
-    private func returned(_ former: MemberName, since began: Moment) async -> Duration? {
+    private func waitForRejoin(_ former: MemberName, since began: Moment) async -> Duration? {
         let end = time.now + .seconds(120)
         while time.now < end {
-            if let member = try? await session.cluster(place.scope, place.group).cluster.member(former),
+            if let member = try? await session.cluster(address.scope, address.group).cluster.member(former),
                 member.isRunning,
                 member.replicationState == "streaming"
             {
@@ -100,13 +100,13 @@ struct Drill {
     }
 
     private func wait(
-        _ what: String, _ limit: Duration, _ writer: DrillWriter, until isSo: () -> Bool
+        _ what: String, _ limit: Duration, _ writer: DrillWriter, until condition: () -> Bool
     ) async throws(ControlError) {
         let end = time.now + limit
-        while !isSo() {
+        while !condition() {
             if time.now >= end {
                 throw .failed(
-                    "not within \(limit.wholeSeconds) s: \(what); \(writer.complaint ?? "no reason is known")")
+                    "not within \(limit.wholeSeconds) s: \(what); \(writer.lastError ?? "no reason is known")")
             }
             await time.sleep(until: time.now + .milliseconds(50))
         }

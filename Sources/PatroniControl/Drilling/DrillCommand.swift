@@ -14,7 +14,7 @@ enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
 
     var title: String { self == .failover ? "Failover" : "Switchover" }
 
-    func event(_ leader: MemberName) -> WhatIf { self == .failover ? .dies(leader) : .switchover(to: nil) }
+    func event(_ leader: MemberName) -> WhatIf { self == .failover ? .failure(leader) : .switchover(to: nil) }
 }
 
 struct DrillCommand: ControlCommand {
@@ -34,7 +34,7 @@ struct DrillCommand: ControlCommand {
     @OptionGroup var group: GroupOption
     @Option(name: .customLong("at"), help: "When it shall happen, such as 03:30; default: now")
     var hour: String?
-    @OptionGroup var allowed: AllowanceOptions
+    @OptionGroup var allowed: FailureBudgetOptions
     @Option(
         name: .customLong("dsn"), help: "Connection string of your applications; default: the members' own addresses")
     var dsn: String?
@@ -52,41 +52,41 @@ struct DrillCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.scope(clusterName)
-        let schedule = try LocalTime.schedule(hour, now: session.now)
-        if let schedule, schedule.time < session.now { throw .failed("\(schedule.shown) is over") }
-        let login = try await session.databaseLogin(username, dbname, asksPassword: password)
-        let (forecast, _) = try await foresee(scope, session)
-        for line in forecast.lines { session.terminal.complain(line) }
-        let when = schedule.map { " at \($0.shown)" } ?? " now"
+        let schedule = try LocalTime.parseSchedule(hour, now: session.now)
+        if let schedule, schedule.time < session.now { throw .failed("\(schedule.displayText) is over") }
+        let login = try await session.databaseCredentials(username, dbname, promptsForPassword: password)
+        let (forecast, _) = try await forecastDrill(scope, session)
+        for line in forecast.lines { session.terminal.printError(line) }
+        let when = schedule.map { " at \($0.displayText)" } ?? " now"
         let question = "Are you sure you want a \(kind.rawValue) of \(scope)\(when)?"
-        if !force.isForced { try await session.terminal.require(question, else: "Aborted drill") }
+        if !force.isForced { try await session.terminal.requireConfirmation(question, else: "Aborted drill") }
         if let schedule { await session.time.sleep(until: session.time.now + (schedule.time - session.now)) }
         // The cluster might have changed while the command was waiting.
-        let (last, live) = try await foresee(scope, session)
+        let (last, live) = try await forecastDrill(scope, session)
         let result = try await Drill(
-            kind: kind, place: ClusterPlace(scope: scope, group: session.group(group)), forecast: last,
-            target: target(live.cluster, login), session: session
-        ).carryOut(live.cluster)
+            kind: kind, address: ClusterAddress(scope: scope, group: session.group(group)), forecast: last,
+            connectionString: connectionString(live.cluster, login), session: session
+        ).run(live.cluster)
         session.show(result.lines, result.json, format)
-        if let report { try await keep(result, in: FilePath(report)) }
-        if !result.surprises.isEmpty { throw .answered(1) }
+        if let report { try await save(result, to: FilePath(report)) }
+        if !result.deviations.isEmpty { throw .exitStatus(1) }
     }
 
     /// Forecasts the drill. Throws if the cost is too high or unknown.
-    private func foresee(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
+    private func forecastDrill(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
         Forecast, LiveCluster
     ) {
-        let live = try await session.live(scope, session.group(group))
-        let readiness = Readiness(live, allowed.allowance)
+        let live = try await session.liveCluster(scope, session.group(group))
+        let readiness = Readiness(live, allowed.budget)
         guard readiness.verdict == .ready, let leader = live.leader else {
-            for line in readiness.lines { session.terminal.complain(line) }
-            session.terminal.complain("No drill: the cluster has to be ready for it (patronictl ready)")
-            throw .answered(readiness.verdict == .unknown ? ReadyCommand.unknown : 1)
+            for line in readiness.lines { session.terminal.printError(line) }
+            session.terminal.printError("No drill: the cluster has to be ready for it (patronictl ready)")
+            throw .exitStatus(readiness.verdict == .unknown ? ReadyCommand.unknownExitCode : 1)
         }
         return (live.forecast(kind.event(leader)), live)
     }
 
-    private func target(_ cluster: Cluster, _ login: ConnectionString) -> String {
+    private func connectionString(_ cluster: Cluster, _ login: ConnectionString) -> String {
         if let dsn { return dsn }
         let endpoints = cluster.members.compactMap(\.endpoint)
         var target = login
@@ -99,7 +99,7 @@ struct DrillCommand: ControlCommand {
         return target.text
     }
 
-    private func keep(_ result: DrillReport, in path: FilePath) async throws(ControlError) {
+    private func save(_ result: DrillReport, to path: FilePath) async throws(ControlError) {
         let text =
             path.fileName.hasSuffix(".json")
             ? JSON.object(result.json).text(.spaced) : result.lines.joined(separator: "\n")

@@ -11,35 +11,35 @@ struct DrillReport: Sendable {
     var forecast: Forecast
     var leader: MemberName?
     /// The longest time between two acknowledged rows.
-    var pause: Duration
-    var acknowledged: Int
-    var lost: Int
+    var downtime: Duration
+    var acknowledgedRows: Int
+    var lostRows: Int
     /// How long the old leader took to stream from the new one, or nil if it is not streaming yet.
-    var returned: Duration?
+    var rejoinTime: Duration?
 
     /// The results that were worse than the forecast.
-    var surprises: [String] {
+    var deviations: [String] {
         var found: [String] = []
         if let leader, !(forecast.leaders + forecast.leadersIfAhead).contains(leader) {
             found.append("\(leader) leads, which was not foreseen")
         }
         if leader == nil { found.append("no member has taken over") }
-        if let most = forecast.longestPause, pause > most {
-            found.append("nothing could be written for \(pause.words), longer than foreseen")
+        if let most = forecast.maximumDowntime, downtime > most {
+            found.append("nothing could be written for \(downtime.preciseDescription), longer than foreseen")
         }
-        if lost > 0, forecast.loss == .nothing { found.append("\(lost) acknowledged rows are lost") }
+        if lostRows > 0, forecast.loss == .nothing { found.append("\(lostRows) acknowledged rows are lost") }
         return found
     }
 
-    private var foreseenPause: String {
+    private var forecastDowntime: String {
         switch forecast.writes {
-        case .goOn: "none"
-        case .pause(let span): span.words
+        case .uninterrupted: "none"
+        case .pause(let span): span.formatted
         case .stop: "for ever"
         }
     }
 
-    private var foreseenLoss: String {
+    private var forecastLoss: String {
         switch forecast.loss {
         case .nothing: "none"
         case .unsent: "those that a standby has not received"
@@ -50,13 +50,13 @@ struct DrillReport: Sendable {
         let foreseen = (forecast.leaders + forecast.leadersIfAhead).map(\.text).joined(separator: " or ")
         let former = forecast.formerLeader?.text ?? "the old leader"
         return [
-            "# \(kind.title) drill of \(scope), \(LocalTime.stamp(began))", "",
+            "# \(kind.title) drill of \(scope), \(LocalTime.timestamp(began))", "",
             "| | foreseen | happened |", "|---|---|---|",
             "| leader after \(former) | \(foreseen) | \(leader?.text ?? "none") |",
-            "| nothing could be written for | \(foreseenPause) | \(pause.words) |",
-            "| acknowledged rows lost | \(foreseenLoss) | \(lost) of \(acknowledged) |",
-            "| \(former) follows again after | | \(returned?.words ?? "not yet") |", "",
-        ] + (surprises.isEmpty ? ["All went as foreseen."] : surprises.map { "- \($0)" })
+            "| nothing could be written for | \(forecastDowntime) | \(downtime.preciseDescription) |",
+            "| acknowledged rows lost | \(forecastLoss) | \(lostRows) of \(acknowledgedRows) |",
+            "| \(former) follows again after | | \(rejoinTime?.preciseDescription ?? "not yet") |", "",
+        ] + (deviations.isEmpty ? ["All went as foreseen."] : deviations.map { "- \($0)" })
     }
 
     var json: JSONObject {
@@ -66,10 +66,10 @@ struct DrillReport: Sendable {
         return [
             "cluster": .string(scope), "drill": .string(kind.rawValue), "began": .string(began.iso8601()),
             "former_leader": forecast.formerLeader.map { .string($0.text) } ?? .null,
-            "leader": leader.map { .string($0.text) } ?? .null, "seconds_without_writes": seconds(pause),
-            "rows_acknowledged": .int(Int64(acknowledged)), "rows_lost": .int(Int64(lost)),
-            "seconds_until_former_leader_follows": seconds(returned), "forecast": .object(forecast.json),
-            "surprises": .array(surprises.map(JSON.string)),
+            "leader": leader.map { .string($0.text) } ?? .null, "seconds_without_writes": seconds(downtime),
+            "rows_acknowledged": .int(Int64(acknowledgedRows)), "rows_lost": .int(Int64(lostRows)),
+            "seconds_until_former_leader_follows": seconds(rejoinTime), "forecast": .object(forecast.json),
+            "surprises": .array(deviations.map(JSON.string)),
         ]
     }
 }

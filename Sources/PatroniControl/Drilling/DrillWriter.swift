@@ -14,34 +14,34 @@ final class DrillWriter: Sendable {
 
     private struct State {
         var acknowledged: [Row] = []
-        var isOver = false
-        var complaint: String?
+        var isStopped = false
+        var lastError: String?
     }
 
     private let state = Mutex(State())
-    private let target: String
+    private let connectionString: String
     private let table: String
     private let time: any TimeSource
 
     /// Creates a writer. The connection string must always resolve to the current primary.
-    init(_ target: String, table: String, time: any TimeSource) {
-        self.target = target
+    init(_ connectionString: String, table: String, time: any TimeSource) {
+        self.connectionString = connectionString
         self.table = table
         self.time = time
     }
 
     var acknowledged: [Row] { state.withLock { $0.acknowledged } }
     /// Why the last write failed.
-    var complaint: String? { state.withLock { $0.complaint } }
-    func end() { state.withLock { $0.isOver = true } }
+    var lastError: String? { state.withLock { $0.lastError } }
+    func stop() { state.withLock { $0.isStopped = true } }
 
     /// Inserts rows until ``stop()`` is called. The interval is short enough for precise measurement and long enough to
     /// cause little load.
     func run() async {
         var (connection, number) = (SQLConnection?.none, Int64(0))
-        while !state.withLock({ $0.isOver }) {
+        while !state.withLock({ $0.isStopped }) {
             do throws(SQLError) {
-                let open = if let connection { connection } else { try await SQLConnection.openClientSession(target) }
+                let open = if let connection { connection } else { try await SQLConnection.openClientSession(connectionString) }
                 connection = open
                 number += 1
                 _ = try await open.executeClientScript("INSERT INTO \(table) VALUES (\(number))")
@@ -49,7 +49,7 @@ final class DrillWriter: Sendable {
                 state.withLock { $0.acknowledged.append(row) }
                 await time.sleep(until: time.now + .milliseconds(10))
             } catch {
-                state.withLock { $0.complaint = error.singleLineMessage }
+                state.withLock { $0.lastError = error.singleLineMessage }
                 await connection.take()?.close()
                 await time.sleep(until: time.now + .milliseconds(30))
             }
@@ -58,11 +58,11 @@ final class DrillWriter: Sendable {
     }
 
     /// Executes a statement on a separate connection, retrying until it succeeds or `limit` has passed.
-    func ask(_ statement: String, within limit: Duration) async throws(ControlError) -> SQLResult {
+    func execute(_ statement: String, within limit: Duration) async throws(ControlError) -> SQLResult {
         let end = time.now + limit
         while true {
             do throws(SQLError) {
-                return try await SQLConnection.openClientSession(target).executeClientScript(statement)
+                return try await SQLConnection.openClientSession(connectionString).executeClientScript(statement)
             } catch {
                 if time.now >= end { throw .failed("the drill's own client: \(error.singleLineMessage)") }
             }

@@ -12,7 +12,7 @@ enum ConfigurationEdit {
             guard let equals = pair.firstIndex(of: "=") else { throw .failed("Invalid parameter setting \(pair)") }
             let path = Self.path(String(pair[..<equals]))
             let text = String(pair[pair.index(after: equals)...])
-            let value = try yaml(Array(text.utf8), source: pair)
+            let value = try parseYAML(Array(text.utf8), source: pair)
             // A plain `nil` in this expression would become a JSON null.
             values.set(value.isNull ? .none : .some(value), at: path[...])
         }
@@ -30,13 +30,13 @@ enum ConfigurationEdit {
 
     /// Merges a YAML text into the values.
     static func merge(_ bytes: [UInt8], source: String, into values: JSONObject) throws(ControlError) -> JSONObject {
-        guard let patch = try yaml(bytes, source: source).object else {
+        guard let patch = try parseYAML(bytes, source: source).object else {
             throw .failed("\(source): expected names with values")
         }
         return values.patched(with: patch)
     }
 
-    static func yaml(_ bytes: [UInt8], source: String) throws(ControlError) -> JSON {
+    static func parseYAML(_ bytes: [UInt8], source: String) throws(ControlError) -> JSON {
         do throws(YAMLError) { return try YAML.parse(bytes, source: source) } catch { throw .failed("\(error)") }
     }
 }

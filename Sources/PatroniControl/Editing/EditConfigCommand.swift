@@ -38,7 +38,7 @@ struct EditConfigCommand: ControlCommand {
         help:
             "Undo the change by itself unless it is confirmed within this time, such as 5m: for changes that may lock you out"
     )
-    var confirm: TimeToConfirm?
+    var confirm: ConfirmationTimeout?
     @Flag(name: .customLong("confirmed"), help: "Keep the change that waits to be confirmed")
     var confirmed = false
     @Flag(name: .customLong("undo"), help: "Undo the change that waits to be confirmed at once")
@@ -46,7 +46,7 @@ struct EditConfigCommand: ControlCommand {
 
     mutating func validate() throws {
         let settles = confirmed || undo
-        if confirmed && undo || settles && (confirm != nil || !isEditing) {
+        if confirmed && undo || settles && (confirm != nil || !usesEditor) {
             throw ValidationError("--confirmed and --undo stand alone: they change nothing else")
         }
     }
@@ -58,22 +58,22 @@ struct EditConfigCommand: ControlCommand {
             throw .failed("The config key does not exist in the cluster \(scope)")
         }
         if confirmed || undo {
-            return try await session.settleChange(
-                of: ClusterPlace(scope: scope, group: session.group(group)), keeping: confirmed)
+            return try await session.resolveUnconfirmedChange(
+                of: ClusterAddress(scope: scope, group: session.group(group)), keeping: confirmed)
         }
-        var trial: TrialOfChange?
-        if let confirm { trial = try await TrialOfChange(confirm, view, session) }
+        var trial: ProvisionalChange?
+        if let confirm { trial = try await ProvisionalChange(confirm, view, session) }
         let before = YAML.text(.object(stored.values))
-        let edited = try await accepted(stored.values, before, scope, session)
+        let edited = try await validatedChange(stored.values, before, scope, session)
         if edited.values == stored.values {
             if !quiet { session.terminal.echo("Not changed") }
-            session.remind(of: stored.values)
+            session.warnAboutUnconfirmedChange(in: stored.values)
             return
         }
         if !quiet { try await show(UnifiedDiff(before, edited.text).text(), session) }
         // Print warnings just before the prompt, because members silently ignore a misspelt name.
-        for doubt in DynamicSettings.doubts(edited.values, replacing: stored.values) {
-            session.terminal.complain(doubt)
+        for warning in DynamicSettings.newWarnings(edited.values, replacing: stored.values) {
+            session.terminal.printError(warning)
         }
         if apply == "-" || replace == "-", !force.isForced {
             session.terminal.echo("Use --force option to apply changes")
@@ -83,62 +83,62 @@ struct EditConfigCommand: ControlCommand {
         let written = try await write(edited.values, over: stored, trial, scope, session)
         session.terminal.echo("Configuration changed")
         if let trial {
-            session.terminal.echo(trial.promise(written, clusterName))
+            session.terminal.echo(trial.rollbackNotice(written, clusterName))
         } else {
-            session.remind(of: written)
+            session.warnAboutUnconfirmedChange(in: written)
         }
     }
 
     /// Returns the new values after validating them as the members would. In the editor, the operator can correct
     /// errors without losing any text.
-    private func accepted(
+    private func validatedChange(
         _ values: JSONObject, _ before: String, _ scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
-        var edited = try await changed(values, before, scope, session)
+        var edited = try await applyChanges(values, before, scope, session)
         while true {
             let problems = DynamicSettings.problems(edited.values, replacing: values)
             if problems.isEmpty { break }
             let text = problems.joined(separator: "\n")
-            if !isEditing || force.isForced { throw .failed(text) }
-            session.terminal.complain(text)
-            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.kept(edited.text, scope) }
-            edited = try await self.edited(edited.text, scope, session)
+            if !usesEditor || force.isForced { throw .failed(text) }
+            session.terminal.printError(text)
+            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.abortSavingDraft(edited.text, scope) }
+            edited = try await self.editUntilParsed(edited.text, scope, session)
         }
         return edited
     }
 
-    private var isEditing: Bool { replace == nil && apply == nil && pairs.isEmpty && postgresPairs.isEmpty }
+    private var usesEditor: Bool { replace == nil && apply == nil && pairs.isEmpty && postgresPairs.isEmpty }
 
     /// Writes the configuration. After a concurrent change, single values and patches are merged again. A text that was
     /// edited or replaced as a whole is not, because that would silently revert the other change.
     private func write(
-        _ values: JSONObject, over stored: StoredConfiguration, _ trial: TrialOfChange?, _ scope: String,
+        _ values: JSONObject, over stored: StoredConfiguration, _ trial: ProvisionalChange?, _ scope: String,
         _ session: ControlSession
     ) async throws(ControlError) -> JSONObject {
         let isPatch = replace == nil && apply != "-" && !(pairs.isEmpty && postgresPairs.isEmpty && apply == nil)
         var (values, stored) = (values, stored)
         for _ in 0..<5 {
-            let written = try trial?.marked(values, over: stored.values, session.now) ?? values
-            let outcome = await (try session.store(scope, session.group(group))).writeConfiguration(
+            let written = try trial?.addingRollbackRecord(values, over: stored.values, session.now) ?? values
+            let outcome = await (try session.dcs(scope, session.group(group))).writeConfiguration(
                 written, ifVersion: stored.version, by: session.deadline())
             guard outcome == .conflict else {
-                try session.check(outcome)
+                try session.requireWritten(outcome)
                 return written
             }
             guard isPatch, let fresh = try await session.cluster(scope, session.group(group)).cluster.configuration
             else { break }
             stored = fresh
-            values = try await changed(fresh.values, "", scope, session).values
+            values = try await applyChanges(fresh.values, "", scope, session).values
             if values == fresh.values { return values }
         }
         throw .failed("Config modification aborted due to concurrent changes")
     }
 
-    private func changed(
+    private func applyChanges(
         _ values: JSONObject, _ before: String, _ scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
         let all = pairs + postgresPairs.map { "postgresql.parameters." + $0.drop { $0 == " " } }
-        if isEditing { return try await edited(before, scope, session) }
+        if usesEditor { return try await editUntilParsed(before, scope, session) }
         var values = values
         if let replace { values = try ConfigurationEdit.merge(Self.read(replace), source: replace, into: [:]) }
         if let apply { values = try ConfigurationEdit.merge(Self.read(apply), source: apply, into: values) }
@@ -157,26 +157,26 @@ struct EditConfigCommand: ControlCommand {
 
     /// Returns the configuration as edited by the operator. After a syntax error, the editor can be reopened with the
     /// same text.
-    private func edited(
+    private func editUntilParsed(
         _ before: String, _ scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (JSONObject, String) {
         var text = before
         while true {
-            text = try await typed(text, scope)
+            text = try await runEditor(text, scope)
             do throws(ControlError) {
-                if let values = try ConfigurationEdit.yaml(Array(text.utf8), source: "the edited text").object {
+                if let values = try ConfigurationEdit.parseYAML(Array(text.utf8), source: "the edited text").object {
                     return (values, text)
                 }
-                session.terminal.complain("The edited configuration does not hold names with values")
-            } catch { session.terminal.complain(error.message ?? "The edited text can't be read") }
-            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.kept(text, scope) }
+                session.terminal.printError("The edited configuration does not hold names with values")
+            } catch { session.terminal.printError(error.message ?? "The edited text can't be read") }
+            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.abortSavingDraft(text, scope) }
         }
     }
 
     /// Saves the text to a file and returns an error that names the file.
-    private static func kept(_ text: String, _ scope: String) -> ControlError {
+    private static func abortSavingDraft(_ text: String, _ scope: String) -> ControlError {
         let file = try? ScratchFile(
-            name: fileName(scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForOthers())
+            name: fileName(scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForChildProcesses())
         let place = file.map { ". The text is kept in \($0.path): patronictl edit-config --replace \($0.path)" }
         return .failed("Nothing was changed" + (place ?? ""))
     }
@@ -186,42 +186,42 @@ struct EditConfigCommand: ControlCommand {
     }
 
     /// Opens the text in the operator's editor.
-    private func typed(_ before: String, _ scope: String) async throws(ControlError) -> String {
-        let environment = ProcessEnvironment.readForOthers()
+    private func runEditor(_ before: String, _ scope: String) async throws(ControlError) -> String {
+        let environment = ProcessEnvironment.readForChildProcesses()
         let named = environment["EDITOR"].flatMap { $0.isEmpty ? nil : $0 }
-        let found = named ?? ["editor", "vi"].lazy.compactMap { OtherProgram.find($0, environment)?.string }.first
+        let found = named ?? ["editor", "vi"].lazy.compactMap { InteractiveProgram.find($0, environment)?.string }.first
         guard let editor = found else {
             throw .failed("EDITOR environment variable is not set. editor or vi are not available")
         }
         // `EDITOR` can be a path with spaces or a command with options (`code --wait`).
         let words =
-            OtherProgram.find(editor, environment) == nil ? editor.split(separator: " ").map(String.init) : [editor]
-        guard let program = words.first.flatMap({ OtherProgram.find($0, environment) }) else {
+            InteractiveProgram.find(editor, environment) == nil ? editor.split(separator: " ").map(String.init) : [editor]
+        guard let program = words.first.flatMap({ InteractiveProgram.find($0, environment) }) else {
             throw .failed(
                 "There is no program \(editor): set the EDITOR environment variable to an editor's name or path")
         }
         let file = try ScratchFile(name: Self.fileName(scope), suffix: ".yaml", contents: before, environment)
         defer { file.remove() }
-        let code = try await OtherProgram.run(program, words.dropFirst() + [file.path.string], environment)
+        let code = try await InteractiveProgram.run(program, words.dropFirst() + [file.path.string], environment)
         if code != 0 { throw .failed("Editor exited with return code \(code)") }
         return String(decoding: try Self.read(file.path.string), as: UTF8.self)
     }
 
     /// Prints the diff as plain text to a file or pipe, and in colour through a pager on a terminal.
     private func show(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
-        guard session.terminal.isScreen else {
+        guard session.terminal.isOutputTerminal else {
             session.terminal.write(lines.map { $0 + "\n" }.joined())
             return
         }
-        let environment = ProcessEnvironment.readForOthers()
+        let environment = ProcessEnvironment.readForChildProcesses()
         let names = [environment["PAGER"], "less", "more"].compactMap { $0 }
-        guard let pager = names.lazy.compactMap({ OtherProgram.find($0, environment) }).first else {
+        guard let pager = names.lazy.compactMap({ InteractiveProgram.find($0, environment) }).first else {
             throw .failed(
                 "No pager could be found. Either set PAGER environment variable with your pager or install either"
                     + " \"less\" or \"more\" in the host.")
         }
         let text = lines.map { Self.coloured($0) + "\n" }.joined()
-        _ = try await OtherProgram.run(pager, pager.fileName == "less" ? ["-FRSX"] : [], environment, input: text)
+        _ = try await InteractiveProgram.run(pager, pager.fileName == "less" ? ["-FRSX"] : [], environment, input: text)
     }
 
     private static func coloured(_ line: String) -> String {

@@ -5,10 +5,10 @@ import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
-enum OtherProgram {
+enum InteractiveProgram {
     /// Returns the path of an executable in `PATH`, or nil if it is not found.
     static func find(_ name: String, _ environment: [String: String]) -> FilePath? {
-        Machine.findProgram(name, searchPath: environment["PATH"] ?? "/usr/bin:/bin")
+        SystemInfo.findExecutable(name, searchPath: environment["PATH"] ?? "/usr/bin:/bin")
     }
 
     /// Runs a program on this process's terminal and returns its exit code. If `input` is given, it replaces standard
@@ -27,11 +27,11 @@ struct ScratchFile {
     let path: FilePath
 
     init(name: String, suffix: String, contents: String, _ environment: [String: String]) throws(ControlError) {
-        let folder = environment["TMPDIR"] ?? "/tmp"
-        var template = Array("\(folder)/\(name)XXXXXX\(suffix)".utf8CString)
+        let directory = environment["TMPDIR"] ?? "/tmp"
+        var template = Array("\(directory)/\(name)XXXXXX\(suffix)".utf8CString)
         let descriptor = mkstemps(&template, Int32(suffix.utf8.count))
         guard descriptor >= 0 else {
-            throw .failed("cannot create a temporary file in \(folder): \(String(cString: strerror(errno)))")
+            throw .failed("cannot create a temporary file in \(directory): \(String(cString: strerror(errno)))")
         }
         path = FilePath(platformString: template)
         let bytes = Array(contents.utf8)

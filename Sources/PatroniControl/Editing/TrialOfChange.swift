@@ -8,8 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 /// A duration such as `5m`, `90s`, `1h`, or a number of seconds.
-struct TimeToConfirm: ExpressibleByArgument, Sendable, Hashable {
-    var span: Duration
+struct ConfirmationTimeout: ExpressibleByArgument, Sendable, Hashable {
+    var duration: Duration
 
     init?(argument: String) {
         let digits = argument.prefix { $0.isASCII && $0.isNumber }
@@ -19,20 +19,20 @@ struct TimeToConfirm: ExpressibleByArgument, Sendable, Hashable {
         guard let number = Int(digits), let unit = units[String(argument.dropFirst(digits.count))],
             (1...86400).contains(number.multipliedReportingOverflow(by: unit).partialValue), number <= 86400
         else { return nil }
-        span = .seconds(number * unit)
+        duration = .seconds(number * unit)
     }
 }
 
-struct TrialOfChange: Sendable {
+struct ProvisionalChange: Sendable {
     /// The member that will roll back the change.
-    struct Undoer: Sendable, Hashable {
+    struct RollbackMember: Sendable, Hashable {
         var name: MemberName
         /// How far the member's clock is ahead of this host's. The member's clock determines when the deadline passes.
         var clockAhead: Duration
 
         /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
         /// change.
-        init?(_ answer: WhyReport.Answer, at now: WallTime) {
+        init?(_ answer: WhyReport.Response, at now: WallTime) {
             // Versions without rollback support do not have this field.
             guard answer.page?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
                 return nil
@@ -42,21 +42,21 @@ struct TrialOfChange: Sendable {
         }
     }
 
-    private let span: Duration
-    private let undoer: Undoer
+    private let timeout: Duration
+    private let rollbackMember: RollbackMember
     private let isLeader: Bool
 
-    init(_ time: TimeToConfirm, by undoer: Undoer, isLeader: Bool) {
-        span = time.span
-        self.undoer = undoer
+    init(_ time: ConfirmationTimeout, by rollbackMember: RollbackMember, isLeader: Bool) {
+        timeout = time.duration
+        self.rollbackMember = rollbackMember
         self.isLeader = isLeader
     }
 
     /// Selects a member that supports rollback, and throws if there is none.
-    init(_ time: TimeToConfirm, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+    init(_ time: ConfirmationTimeout, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         for member in view.reachableLeaderFirst {
-            guard let undoer = Undoer(await session.why(member), at: session.now) else { continue }
-            self.init(time, by: undoer, isLeader: member.name == view.cluster.leaderName)
+            guard let rollbackMember = RollbackMember(await session.fetchWhy(member), at: session.now) else { continue }
+            self.init(time, by: rollbackMember, isLeader: member.name == view.cluster.leaderName)
             return
         }
         throw .failed(
@@ -65,40 +65,40 @@ struct TrialOfChange: Sendable {
     }
 
     /// Returns the configuration to write: the new values plus the information needed to roll them back.
-    func marked(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError) -> JSONObject {
+    func addingRollbackRecord(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError) -> JSONObject {
         if let waiting = UnconfirmedChange(in: old) {
             throw .failed(
-                "Nothing was changed: \(waiting.described). Keep it (--confirmed) or undo it (--undo) before the next one"
+                "Nothing was changed: \(waiting.summary). Keep it (--confirmed) or undo it (--undo) before the next one"
             )
         }
-        return UnconfirmedChange(from: old, to: values, until: now + undoer.clockAhead + span).added(to: values)
+        return UnconfirmedChange(from: old, to: values, deadline: now + rollbackMember.clockAhead + timeout).added(to: values)
     }
 
-    func promise(_ written: JSONObject, _ cluster: String?) -> String {
+    func rollbackNotice(_ written: JSONObject, _ cluster: String?) -> String {
         guard let change = UnconfirmedChange(in: written) else { return "" }
         let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
-        let patience =
-            isLeader ? .zero : UnconfirmedChange.patience(loopWait: ClusterSettings(dynamic: written).loopWait)
-        let time = LocalTime.stamp(change.until + patience - undoer.clockAhead)
+        let delay =
+            isLeader ? .zero : UnconfirmedChange.replicaDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
+        let time = LocalTime.timestamp(change.deadline + delay - rollbackMember.clockAhead)
         let who =
-            isLeader ? "" : " by \(undoer.name) (the leader runs Patroni or an older version, or doesn't answer)"
+            isLeader ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
         return "It is undone at \(time)\(who), unless you keep it: \(command)"
     }
 }
 
 extension UnconfirmedChange {
     /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
-    var described: String { "a change of \(parts.names) waits to be confirmed until \(LocalTime.stamp(until))" }
+    var summary: String { "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(deadline))" }
 }
 
 extension ControlSession {
     /// Warns the operator if some of the current settings are unconfirmed and might be rolled back.
-    func remind(of values: JSONObject) {
-        if let waiting = UnconfirmedChange(in: values) { terminal.complain("Note: \(waiting.described)") }
+    func warnAboutUnconfirmedChange(in values: JSONObject) {
+        if let waiting = UnconfirmedChange(in: values) { terminal.printError("Note: \(waiting.summary)") }
     }
 
     /// Confirms or rolls back the unconfirmed change.
-    func settleChange(of place: ClusterPlace, keeping: Bool) async throws(ControlError) {
+    func resolveUnconfirmedChange(of place: ClusterAddress, keeping: Bool) async throws(ControlError) {
         for _ in 0..<5 {
             guard let stored = try await cluster(place.scope, place.group).cluster.configuration,
                 let change = UnconfirmedChange(in: stored.values)
@@ -107,12 +107,12 @@ extension ControlSession {
             }
             let undoing = change.undo(in: stored.values)
             let values = keeping ? UnconfirmedChange.confirmed(in: stored.values) : undoing.values
-            let outcome = await (try store(place.scope, place.group)).writeConfiguration(
+            let outcome = await (try dcs(place.scope, place.group)).writeConfiguration(
                 values, ifVersion: stored.version, by: deadline())
             if outcome == .conflict { continue }
-            try check(outcome)
+            try requireWritten(outcome)
             if keeping {
-                terminal.echo("Confirmed: \(change.parts.names)")
+                terminal.echo("Confirmed: \(change.settingChanges.names)")
             } else {
                 terminal.echo(undoing.undone.isEmpty ? "Nothing was left to undo" : "Undone: \(undoing.undone.names)")
                 if !undoing.kept.isEmpty {

@@ -6,12 +6,12 @@ import PatroniSupport
 struct UnifiedDiff {
     private let old: [String]
     private let new: [String]
-    private let places: [String: [Int]]
+    private let newLineIndices: [String: [Int]]
 
     init(_ old: String, _ new: String) {
         self.old = Self.lines(old)
         self.new = Self.lines(new)
-        places = Dictionary(grouping: self.new.indices, by: { [new = self.new] in new[$0] })
+        newLineIndices = Dictionary(grouping: self.new.indices, by: { [new = self.new] in new[$0] })
     }
 
     private static func lines(_ text: String) -> [String] {
@@ -36,7 +36,7 @@ struct UnifiedDiff {
         var lengths: [Int: Int] = [:]
         for index in oldRange {
             var next: [Int: Int] = [:]
-            for place in places[old[index]] ?? [] where newRange.contains(place) {
+            for place in newLineIndices[old[index]] ?? [] where newRange.contains(place) {
                 let count = (lengths[place - 1] ?? 0) + 1
                 next[place] = count
                 if count > best.count { best = Run(old: index - count + 1, new: place - count + 1, count: count) }
@@ -83,7 +83,7 @@ struct UnifiedDiff {
     }
 
     /// Groups the changes into hunks with `context` lines around them. Nearby changes share a hunk.
-    private func groups(context: Int = 3) -> [[Piece]] {
+    private func hunks(context: Int = 3) -> [[Piece]] {
         var result: [[Piece]] = []
         var group: [Piece] = []
         let all = pieces()
@@ -113,12 +113,12 @@ struct UnifiedDiff {
     /// Returns the lines of the diff without line breaks. The result is empty if the texts are equal.
     func text() -> [String] {
         var result: [String] = []
-        for group in groups() {
+        for group in hunks() {
             guard let first = group.first, let last = group.last else { continue }
             if result.isEmpty { result = ["--- ", "+++ "] }
             let oldRange = first.old.lowerBound..<last.old.upperBound
             let newRange = first.new.lowerBound..<last.new.upperBound
-            result.append("@@ -\(Self.place(oldRange)) +\(Self.place(newRange)) @@")
+            result.append("@@ -\(Self.formatRange(oldRange)) +\(Self.formatRange(newRange)) @@")
             for piece in group {
                 if piece.isEqual {
                     result += old[piece.old].map { " " + $0 }
@@ -131,7 +131,7 @@ struct UnifiedDiff {
     }
 
     /// Formats a hunk range as its first line and its line count. A count of one is omitted.
-    private static func place(_ range: Range<Int>) -> String {
+    private static func formatRange(_ range: Range<Int>) -> String {
         switch range.count {
         case 1: "\(range.lowerBound + 1)"
         case 0: "\(range.lowerBound),0"

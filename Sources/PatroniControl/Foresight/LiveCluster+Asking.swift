@@ -7,24 +7,24 @@ import PatroniPlatform
 import PatroniPorts
 
 extension ControlSession {
-    func live(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
+    func liveCluster(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
         let view = try await cluster(scope, group)
-        let reports = await view.cluster.members.askAll { await self.report(of: $0) }.compactMapValues(\.self)
-        return try live(view.cluster, reports, scope, group)
+        let reports = await view.cluster.members.queryAll { await self.report(of: $0) }.compactMapValues(\.self)
+        return try liveCluster(view.cluster, reports, scope, group)
     }
 
     /// Builds the live cluster from responses that have already been collected.
-    func live(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
-        let reports = facts.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
-        return try live(facts.cluster, reports, facts.scope, group)
+    func liveCluster(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
+        let reports = facts.responses.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
+        return try liveCluster(facts.cluster, reports, facts.scope, group)
     }
 
-    private func live(
+    private func liveCluster(
         _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
         let settings = cluster.settings
         // A Consul session can expire at any time between half of its TTL and the full TTL.
-        let shortest = try store(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
+        let shortest = try dcs(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
             cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
     }

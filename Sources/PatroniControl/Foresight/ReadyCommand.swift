@@ -8,7 +8,7 @@ import PatroniDiagnostics
 import PatroniSupport
 
 /// The `--allow-downtime` and `--allow-loss` options.
-struct AllowanceOptions: ParsableArguments {
+struct FailureBudgetOptions: ParsableArguments {
     @Option(
         name: .customLong("allow-downtime"),
         help: "How long nothing may be written then, such as 30s or 2min; default: as long as it heals by itself")
@@ -29,11 +29,11 @@ struct AllowanceOptions: ParsableArguments {
         }
     }
 
-    private var seconds: Int64? { allowDowntime.flatMap { SettingNumber.whole(.string($0), unit: "s") } }
-    private var bytes: Int64? { allowLoss.flatMap { SettingNumber.whole(.string($0), unit: "B") } }
+    private var seconds: Int64? { allowDowntime.flatMap { SettingNumber.integer(.string($0), unit: "s") } }
+    private var bytes: Int64? { allowLoss.flatMap { SettingNumber.integer(.string($0), unit: "B") } }
 
-    var allowance: Allowance {
-        Allowance(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })
+    var budget: FailureBudget {
+        FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })
     }
 }
 
@@ -45,30 +45,30 @@ struct ReadyCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @OptionGroup var allowed: AllowanceOptions
+    @OptionGroup var allowed: FailureBudgetOptions
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     /// A failure of the command implies nothing about the cluster's health, so it is reported as "unknown".
-    var failureCode: Int32 { Self.unknown }
-    static let unknown: Int32 = 3
+    var failureCode: Int32 { Self.unknownExitCode }
+    static let unknownExitCode: Int32 = 3
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let (scope, group) = (try session.scope(clusterName), session.group(group))
-        var look = ClusterLook(scope, group, session)
-        try await look.readStore(within: .seconds(5))
-        await look.askMembers()
-        let headline = Assessment(look.facts).headline(at: session.now)
-        var readiness = Readiness(withoutStore: headline)
-        if look.facts.storeTrouble == nil {
-            readiness = Readiness(try session.live(in: look.facts, group), allowed.allowance)
-            readiness.heed(headline)
+        var poller = ClusterPoller(scope, group, session)
+        try await poller.readDCS(within: .seconds(5))
+        await poller.queryMembers()
+        let headline = Assessment(poller.facts).headline(at: session.now)
+        var readiness = Readiness(withoutDCS: headline)
+        if poller.facts.dcsError == nil {
+            readiness = Readiness(try session.liveCluster(in: poller.facts, group), allowed.budget)
+            readiness.apply(headline)
         }
         session.show(readiness.lines, readiness.json, format)
         switch readiness.verdict {
         case .ready: return
-        case .notReady: throw .answered(1)
-        case .unknown: throw .answered(Self.unknown)
+        case .notReady: throw .exitStatus(1)
+        case .unknown: throw .exitStatus(Self.unknownExitCode)
         }
     }
 }

@@ -11,34 +11,34 @@ struct SettingsPreview {
         var path: String
         var before: JSON?
         var after: JSON?
-        var isFeltAfterRestart: Bool
+        var requiresRestart: Bool
 
         var text: String {
             "\(path): \(before?.pythonText ?? "nothing") → \(after?.pythonText ?? "nothing")"
-                + (isFeltAfterRestart ? " (after a restart of PostgreSQL)" : "")
+                + (requiresRestart ? " (after a restart of PostgreSQL)" : "")
         }
     }
 
     let changes: [Change]
     /// The actions that members would take immediately.
-    let atOnce: [String]
-    let doubts: [String]
+    let immediateEffects: [String]
+    let warnings: [String]
     /// The forecast for each event with the current settings and with the new ones.
     let events: [(now: Forecast, then: Forecast)]
 
     init(_ live: LiveCluster, from old: JSONObject, to new: JSONObject) {
         changes = Self.changes(Self.leaves(old), Self.leaves(new))
-        doubts = DynamicSettings.doubts(new, replacing: old)
+        warnings = DynamicSettings.newWarnings(new, replacing: old)
         let settings = ClusterSettings(dynamic: new)
-        atOnce = live.reactions(to: settings)
+        immediateEffects = live.reactions(to: settings)
         let then = live.with(settings)
-        let asked: [WhatIf] = (live.leader.map { [.dies($0)] } ?? []) + [.storeIsGone]
+        let asked: [WhatIf] = (live.leader.map { [.failure($0)] } ?? []) + [.dcsOutage]
         events = asked.map { (live.forecast($0), then.forecast($0)) }
     }
 
     private static func changes(_ old: [String: JSON], _ new: [String: JSON]) -> [Change] {
         Set(old.keys).union(new.keys).sorted().filter { old[$0] != new[$0] }.map { path in
-            Change(path: path, before: old[path], after: new[path], isFeltAfterRestart: needsRestart(path))
+            Change(path: path, before: old[path], after: new[path], requiresRestart: needsRestart(path))
         }
     }
 
@@ -58,9 +58,9 @@ struct SettingsPreview {
     var lines: [String] {
         if changes.isEmpty { return ["Nothing would change."] }
         var lines = ["These settings would change:"] + changes.map { "  \($0.text)" }
-        lines += doubts.map { "  \($0)" }
-        lines += ["", atOnce.isEmpty ? "No member would act differently." : "At once:"]
-        lines += atOnce.map { "  \($0)" }
+        lines += warnings.map { "  \($0)" }
+        lines += ["", immediateEffects.isEmpty ? "No member would act differently." : "At once:"]
+        lines += immediateEffects.map { "  \($0)" }
         for (now, then) in events {
             lines += ["", "If \(now.event.text):"]
             if now == then {
@@ -79,10 +79,10 @@ struct SettingsPreview {
                     [
                         "setting": .string(change.path), "before": change.before ?? .null,
                         "after": change.after ?? .null,
-                        "needs_restart": .bool(change.isFeltAfterRestart),
+                        "needs_restart": .bool(change.requiresRestart),
                     ]
                 }),
-            "doubts": .array(doubts.map(JSON.string)), "at_once": .array(atOnce.map(JSON.string)),
+            "doubts": .array(warnings.map(JSON.string)), "at_once": .array(immediateEffects.map(JSON.string)),
             "events": .array(events.map { ["now": .object($0.now.json), "then": .object($0.then.json)] }),
         ]
     }

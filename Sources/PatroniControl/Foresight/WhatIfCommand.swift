@@ -10,7 +10,7 @@ import PatroniSupport
 struct WhatIfCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "what-if", abstract: "Tell who would lead, and what it would cost, if something happened",
-        discussion: "Events:\n" + WhatIfWords.forms)
+        discussion: "Events:\n" + WhatIfArguments.usage)
 
     @ParentCommand var patronictl: Patronictl
     @Argument(help: "The event, with the cluster's name in front of it if need be: alpha dies")
@@ -20,17 +20,17 @@ struct WhatIfCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     mutating func validate() throws {
-        guard WhatIfWords(event) == nil else { return }
-        throw ValidationError("'\(event.joined(separator: " "))' is none of these events:\n\(WhatIfWords.forms)")
+        guard WhatIfArguments(event) == nil else { return }
+        throw ValidationError("'\(event.joined(separator: " "))' is none of these events:\n\(WhatIfArguments.usage)")
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        guard let words = WhatIfWords(event) else { throw .usage("there is no such event") }
-        let live = try await session.live(try session.scope(words.scope), session.group(group))
-        switch words.question {
+        guard let words = WhatIfArguments(event) else { throw .usage("there is no such event") }
+        let live = try await session.liveCluster(try session.scope(words.scope), session.group(group))
+        switch words.query {
         case .event(let event):
             try check(event, live.cluster)
-            let answer = WhatIfAnswer(event, live)
+            let answer = WhatIfResult(event, live)
             session.show(answer.lines, answer.json, format)
         case .apply(let file):
             let preview = try preview(file, live)
@@ -40,11 +40,11 @@ struct WhatIfCommand: ControlCommand {
 
     private func check(_ event: WhatIf, _ cluster: Cluster) throws(ControlError) {
         switch event {
-        case .dies(let name), .isCutOff(let name), .switchover(to: let name?):
+        case .failure(let name), .partition(let name), .switchover(to: let name?):
             if cluster.hasMember(name) { return }
             let names = cluster.members.map(\.name.text).joined(separator: ", ")
             throw .failed("\(name) is not a member of the cluster; its members are: \(names)")
-        case .storeIsGone, .switchover(to: nil): return
+        case .dcsOutage, .switchover(to: nil): return
         }
     }
 
@@ -60,34 +60,34 @@ struct WhatIfCommand: ControlCommand {
 }
 
 /// The forecast for an event, plus an alternative if the result depends on unreachable members.
-struct WhatIfAnswer: Sendable {
+struct WhatIfResult: Sendable {
     var forecast: Forecast
-    var silent: [MemberName]
+    var unreachableMembers: [MemberName]
     /// The forecast if the unreachable members are in the state that the DCS shows, or nil if that makes no difference.
-    var ifTheyLive: Forecast?
+    var ifAllReachable: Forecast?
 
     init(_ event: WhatIf, _ live: LiveCluster) {
         forecast = live.forecast(event)
-        silent = live.silent
-        let other = silent.isEmpty ? forecast : live.hadAllAnswered.forecast(event)
+        unreachableMembers = live.unreachableMembers
+        let other = unreachableMembers.isEmpty ? forecast : live.assumingAllReachable.forecast(event)
         let isSame = other.leaders == forecast.leaders && other.writes == forecast.writes && other.loss == forecast.loss
-        ifTheyLive = isSame ? nil : other
+        ifAllReachable = isSame ? nil : other
     }
 
-    private var names: String { silent.map(\.text).joined(separator: ", ") }
+    private var unreachableNames: String { unreachableMembers.map(\.text).joined(separator: ", ") }
 
     var lines: [String] {
-        guard let ifTheyLive else {
-            return forecast.lines + (silent.isEmpty ? [] : ["\(names) can't be asked, which makes no difference here."])
+        guard let ifAllReachable else {
+            return forecast.lines + (unreachableMembers.isEmpty ? [] : ["\(unreachableNames) can't be asked, which makes no difference here."])
         }
-        return ["\(names) can't be asked, and it depends on that.", "If dead:"] + forecast.lines.map { "  \($0)" }
-            + ["If alive:"] + ifTheyLive.lines.map { "  \($0)" }
+        return ["\(unreachableNames) can't be asked, and it depends on that.", "If dead:"] + forecast.lines.map { "  \($0)" }
+            + ["If alive:"] + ifAllReachable.lines.map { "  \($0)" }
     }
 
     var json: JSONObject {
         var out = forecast.json
-        out["silent"] = .array(silent.map { .string($0.text) })
-        out["if_they_live"] = ifTheyLive.map { .object($0.json) }
+        out["silent"] = .array(unreachableMembers.map { .string($0.text) })
+        out["if_they_live"] = ifAllReachable.map { .object($0.json) }
         return out
     }
 }

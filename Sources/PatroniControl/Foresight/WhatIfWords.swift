@@ -3,17 +3,17 @@
 import PatroniClusterModel
 import PatroniDiagnostics
 
-struct WhatIfWords: Equatable {
-    enum Question: Equatable {
+struct WhatIfArguments: Equatable {
+    enum Query: Equatable {
         case event(WhatIf)
         /// A file with changes to the dynamic configuration.
         case apply(String)
     }
 
     var scope: String?
-    var question: Question
+    var query: Query
 
-    static let forms = """
+    static let usage = """
         NODE dies             its machine is gone
         NODE is cut off       it reaches neither the store nor the others
         store is gone         no member reaches it
@@ -25,18 +25,18 @@ struct WhatIfWords: Equatable {
     init?(_ typed: [String]) {
         // The whole query can be quoted as one argument.
         let words = typed.count == 1 ? typed[0].split(separator: " ").map(String.init) : typed
-        guard let (length, question) = Self.question(words), words.count <= length + 1 else { return nil }
-        self.question = question
+        guard let (length, question) = Self.parseQuery(words), words.count <= length + 1 else { return nil }
+        self.query = question
         scope = words.count > length ? words.first : nil
     }
 
-    private static func question(_ words: [String]) -> (Int, Question)? {
+    private static func parseQuery(_ words: [String]) -> (Int, Query)? {
         guard let last = words.last else { return nil }
         func before(_ count: Int) -> [String] { Array(words.dropLast(count)) }
-        if words.suffix(3) == ["store", "is", "gone"] { return (3, .event(.storeIsGone)) }
-        if last == "dies", let name = before(1).last { return (2, .event(.dies(MemberName(name)))) }
+        if words.suffix(3) == ["store", "is", "gone"] { return (3, .event(.dcsOutage)) }
+        if last == "dies", let name = before(1).last { return (2, .event(.failure(MemberName(name)))) }
         if words.suffix(3) == ["is", "cut", "off"], let name = before(3).last {
-            return (4, .event(.isCutOff(MemberName(name))))
+            return (4, .event(.partition(MemberName(name))))
         }
         if before(1).suffix(2) == ["switchover", "to"] { return (3, .event(.switchover(to: MemberName(last)))) }
         if before(1).last == "apply" { return (2, .apply(last)) }

@@ -34,7 +34,7 @@ struct LossExport {
         if written.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endTail()) }
         var state = TailState(duplicateOf: written.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
-        if tail.folder == nil {
+        if tail.directory == nil {
             failure = tail.problems.last ?? "its WAL was not kept"
         } else {
             do throws(HTTPFailure) {

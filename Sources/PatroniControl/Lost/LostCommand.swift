@@ -15,7 +15,7 @@ struct LostCommand: ParsableCommand {
         subcommands: [LostListCommand.self, LostShowCommand.self], defaultSubcommand: LostListCommand.self)
 
     /// The exit status if more might have been lost than the output shows or can replay.
-    static let incomplete: Int32 = 3
+    static let incompleteExitCode: Int32 = 3
 }
 
 struct LostListCommand: ControlCommand {
@@ -32,8 +32,8 @@ struct LostListCommand: ControlCommand {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
         let (report, _) = await session.lossReport(view, of: view.members(.any))
         session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
-        if report.answers == 0 { throw .failed("no member could be asked") }
-        if !report.gaps.isEmpty { throw .answered(LostCommand.incomplete) }
+        if report.responseCount == 0 { throw .failed("no member could be asked") }
+        if !report.gaps.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
     }
 }
 
@@ -59,8 +59,8 @@ struct LostShowCommand: ControlCommand {
         }
         let (report, sources) = await session.lossReport(
             view, of: members, member: member, timeline: timeline.map { Timeline($0) })
-        if report.answers == 0 {
-            for complaint in report.complaints { session.terminal.complain(complaint.escapedForDisplay) }
+        if report.responseCount == 0 {
+            for complaint in report.errors { session.terminal.printError(complaint.escapedForDisplay) }
             throw .failed("no member could be asked")
         }
         if let timeline, report.tails.isEmpty, !report.history.contains(where: { $0.timeline.rawValue == timeline }) {
@@ -72,12 +72,12 @@ struct LostShowCommand: ControlCommand {
             if isYAML { json += text } else { session.terminal.write(text) }
         }
         // Of the tails that begin at the same LSN, the longest contains the others.
-        let tails = report.tails.filter { $0.loss?.isNothing != true }.sorted {
+        let tails = report.tails.filter { $0.loss?.isEmpty != true }.sorted {
             ($0.timeline, $0.fork, $1.end ?? .zero) < ($1.timeline, $1.fork, $0.end ?? .zero)
         }
         for tail in tails {
             guard let source = sources.first(where: { $0.tails.contains(tail) }) else { continue }
-            await export.add(tail, of: source.member, streams: source.streams)
+            await export.add(tail, of: source.member, streams: source.supportsStreaming)
         }
         export.finish()
         if isYAML { session.terminal.write(YAML.text((try? JSON.parse(json)) ?? .null)) }
@@ -86,8 +86,8 @@ struct LostShowCommand: ControlCommand {
             session.terminal.write(ReplayScript.comment(text))
         }
         if session.terminal.hasFailedToWrite { throw .failed("could not write all of the output") }
-        for gap in export.gaps { session.terminal.complain("INCOMPLETE: \(gap.escapedForDisplay)") }
-        if !export.gaps.isEmpty { throw .answered(LostCommand.incomplete) }
+        for gap in export.gaps { session.terminal.printError("INCOMPLETE: \(gap.escapedForDisplay)") }
+        if !export.gaps.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
     }
 }
 
@@ -95,7 +95,7 @@ private struct LossSource {
     var member: Member
     var tails: [LostTail]
     /// The member supports `GET /lost?stream=ID`.
-    var streams: Bool
+    var supportsStreaming: Bool
 }
 
 extension ControlSession {
@@ -110,7 +110,7 @@ extension ControlSession {
         var sources: [LossSource] = []
         for member in members {
             if member.role == .primary, member.name != view.leaderName {
-                report.add(.complaint("\(member.name) is running as a primary without the leader lock"))
+                report.add(.error("\(member.name) is running as a primary without the leader lock"))
             }
             do throws(HTTPFailure) {
                 let answer = try await send(.get, "lost", to: member, within: .seconds(30))
@@ -120,12 +120,12 @@ extension ControlSession {
                     // Patroni and older versions treat the path as a health check and respond with their status.
                     let isHealthCheck = answer.isSuccess || answer.status == 503
                     let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
-                    report.add(.complaint("\(member.name) can't tell: \(why)"))
+                    report.add(.error("\(member.name) can't tell: \(why)"))
                     continue
                 }
                 report.add(.tails(tails))
-                sources.append(LossSource(member: member, tails: tails, streams: page?["streams"] == true))
-            } catch { report.add(.complaint("\(member.name) can't be asked: \(error)")) }
+                sources.append(LossSource(member: member, tails: tails, supportsStreaming: page?["streams"] == true))
+            } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
         }
         return (report, sources)
     }

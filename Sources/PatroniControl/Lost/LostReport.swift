@@ -15,37 +15,37 @@ struct LostReport {
     /// If set, the report covers only the failover that ended this timeline.
     var timeline: Timeline?
     private(set) var tails: [LostTail] = []
-    private(set) var answers = 0
-    private(set) var complaints: [String] = []
+    private(set) var responseCount = 0
+    private(set) var errors: [String] = []
 
-    enum Answer {
+    enum Response {
         case tails([LostTail])
-        case complaint(String)
+        case error(String)
     }
 
-    mutating func add(_ answer: Answer) {
+    mutating func add(_ answer: Response) {
         switch answer {
         case .tails(let found):
-            answers += 1
+            responseCount += 1
             tails = (tails + found.filter { timeline == nil || $0.timeline == timeline }).sorted { $0.at < $1.at }
-        case .complaint(let text): complaints.append(text)
+        case .error(let text): errors.append(text)
         }
     }
 
     /// Adds a gap if a failover is in progress, because the history does not contain it yet.
     mutating func check(leader: Member?) {
-        guard let leader else { return complaints.append("The cluster has no leader, so a failover can follow.") }
+        guard let leader else { return errors.append("The cluster has no leader, so a failover can follow.") }
         let isPromoted = leader.role == .primary || leader.role == .standbyLeader
         let recorded = TimelineHistory(rows: history).current
         guard !isPromoted || leader.timeline.map({ $0 > recorded }) == true else { return }
-        complaints.append("The promotion of \(leader.name) is not complete, or is not in the history yet.")
+        errors.append("The promotion of \(leader.name) is not complete, or is not in the history yet.")
     }
 
     func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
         switch format {
         case .json: return JSON.array(tails.map { .object($0.json) }).text(.spaced) + "\n"
         case .yaml, .yml: return YAML.text(.array(tails.map { .object($0.json) })) + "\n"
-        case .tsv: return table(zone, "; ").machineText(format, leavesOutEmpty: false)
+        case .tsv: return table(zone, "; ").machineText(format, omittingEmpty: false)
         case .pretty: break
         }
         let text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
@@ -78,7 +78,7 @@ struct LostReport {
     /// Returns one line per table, such as `app: public.orders +3 ~1 -2`.
     private static func tables(_ tail: LostTail, nothing: String) -> [String] {
         guard let loss = tail.loss else { return [] }
-        if loss.isNothing { return [nothing] }
+        if loss.isEmpty { return [nothing] }
         var lines = loss.tables.map { "\($0)" }
         if loss.catalogueChanges > 0 { lines.append("changes of the catalogue: \(loss.catalogueChanges)") }
         if loss.prepared > 0 { lines.append("prepared transactions: \(loss.prepared)") }
@@ -97,12 +97,12 @@ struct LostReport {
     var gaps: [String] {
         let unread = tails.filter { tail in
             if tail.loss == nil || tail.isReadToEnd == false { return true }
-            return tail.isReadToEnd == nil && tail.loss?.isNothing == true && tail.at >= expectedSince
+            return tail.isReadToEnd == nil && tail.loss?.isEmpty == true && tail.at >= expectedSince
         }.map { tail in
             let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
             return "The WAL of \(tail.member) from \(tail.fork) on was not read to its end: \(reason)."
         }
-        return unread + trimmedHistory + history.indices.compactMap(unexplainedFailover) + complaints
+        return unread + trimmedHistory + history.indices.compactMap(unexplainedFailover) + errors
     }
 
     /// Reports a gap if `max_timelines_history` might have removed failovers that are recent enough to be expected.

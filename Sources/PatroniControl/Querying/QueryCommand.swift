@@ -39,7 +39,7 @@ struct QueryCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
         let statements = try await statements()
-        var login = try await session.databaseLogin(username, dbname, asksPassword: password)
+        var login = try await session.databaseCredentials(username, dbname, promptsForPassword: password)
         login["fallback_application_name"] = "Patroni ctl"
         login["connect_timeout"] = "5"
         // Results are decoded as UTF-8.
@@ -47,8 +47,8 @@ struct QueryCommand: ControlCommand {
         let view = try await session.cluster(try session.scope(clusterName), group.number)
         while true {
             let start = session.time.now
-            let (answer, complaints) = await ask(view, statements, login)
-            for complaint in complaints { session.terminal.complain(complaint) }
+            let (answer, complaints) = await runQuery(view, statements, login)
+            for complaint in complaints { session.terminal.printError(complaint) }
             show(answer, session)
             guard let seconds = watch.seconds, !Task.isCancelled else { return }
             await session.time.sleep(until: start + .milliseconds(Int64(seconds * 1000)))
@@ -72,16 +72,16 @@ struct QueryCommand: ControlCommand {
     }
 
     /// The rows to print, or the reason why there are none.
-    private enum Answer: Sendable {
+    private enum QueryOutcome: Sendable {
         case rows(SQLResult)
-        case nothing(String)
+        case failure(String)
     }
 
     /// Runs the statements on the first candidate that accepts the connection and has the requested role. Also returns
     /// the errors from earlier candidates.
-    private func ask(
+    private func runQuery(
         _ view: ClusterView, _ statements: String, _ login: ConnectionString
-    ) async -> (Answer, complaints: [String]) {
+    ) async -> (QueryOutcome, complaints: [String]) {
         let role = role ?? .leader
         let members = view.members(member == nil ? role : .any).filter { member == nil || $0.name.text == member }
         var complaints: [String] = []
@@ -93,13 +93,13 @@ struct QueryCommand: ControlCommand {
                 // The connection is closed when it goes out of scope.
                 let connection = try await SQLConnection.openClientSession(target.text)
                 let isStandby = try await connection.prepareSession()
-                if member == nil, !role.suits(isStandby: isStandby) { continue }
+                if member == nil, !role.matches(isStandby: isStandby) { continue }
                 return (.rows(try await connection.executeClientScript(statements)), complaints)
             } catch {
                 let message = String(error.bareMessage.dropLast(while: \.isNewline))
                 guard case .cannotConnect = error else {
                     return (
-                        .nothing("ERROR, SQLSTATE: \(error.sqlState ?? error.singleLineMessage)"),
+                        .failure("ERROR, SQLSTATE: \(error.sqlState ?? error.singleLineMessage)"),
                         complaints + [message]
                     )
                 }
@@ -107,18 +107,18 @@ struct QueryCommand: ControlCommand {
             }
         }
         let whom = member.map { "to member \($0) " } ?? self.role.map { "to role \($0.rawValue) " } ?? ""
-        return (.nothing("No connection \(whom)is available"), complaints)
+        return (.failure("No connection \(whom)is available"), complaints)
     }
 
-    private func show(_ answer: Answer, _ session: ControlSession) {
+    private func show(_ answer: QueryOutcome, _ session: ControlSession) {
         let table: OutputTable
         var hasNames = true
         switch answer {
         case .rows(let result): table = OutputTable(columns: result.columns, rows: result.jsonRows)
-        case .nothing(let reason):
+        case .failure(let reason):
             hasNames = false
             table = OutputTable(
-                columns: ["time", "message"], rows: [[.string(LocalTime.stamp(session.now)), .string(reason)]])
+                columns: ["time", "message"], rows: [[.string(LocalTime.timestamp(session.now)), .string(reason)]])
         }
         // The statement has no result set.
         if table.columns.isEmpty { return }
@@ -127,7 +127,7 @@ struct QueryCommand: ControlCommand {
         case .tsv:
             let lines = (hasNames ? [table.columns] : []) + table.rows.map { $0.map(\.pythonText) }
             for line in lines { session.terminal.echo(line.joined(separator: delimiter)) }
-        case let format?: session.terminal.write(table.machineText(format, leavesOutEmpty: false))
+        case let format?: session.terminal.write(table.machineText(format, omittingEmpty: false))
         // Patroni also prints nothing for an unknown format (CTL-120).
         case nil: session.logger.warning("--format \(format): there is no such format, nothing is shown")
         }
@@ -137,7 +137,7 @@ struct QueryCommand: ControlCommand {
 extension RoleChoice {
     /// Whether a server in this recovery state has the role. The server is checked because the role in the DCS can be
     /// stale. For `leader`, the DCS is trusted.
-    fileprivate func suits(isStandby: Bool) -> Bool {
+    fileprivate func matches(isStandby: Bool) -> Bool {
         self == .any || self == .leader || isStandby == (self != .primary)
     }
 }

@@ -5,16 +5,16 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// Identifies the cluster, or the Citus group, whose keys a DCS client reads and writes.
-struct ClusterPlace: Hashable {
+struct ClusterAddress: Hashable {
     var scope: String
     var group: Int?
 }
 
 /// A snapshot of a cluster, with its name and settings.
 struct ClusterView: Sendable {
-    enum Part: Sendable {
+    enum GroupSelection: Sendable {
         /// A cluster without Citus groups.
-        case undivided
+        case notCitus
         /// One group of a Citus cluster.
         case group(Int)
         /// The coordinator's group together with all worker groups (CTL-015).
@@ -26,17 +26,17 @@ struct ClusterView: Sendable {
 
     var scope: String
     var cluster: Cluster
-    var part = Part.undivided
+    var groupSelection = GroupSelection.notCitus
 
     var settings: ClusterSettings { cluster.settings }
     var leaderName: MemberName? { cluster.leaderName }
 
-    var isCitus: Bool { if case .undivided = part { false } else { true } }
+    var isCitus: Bool { if case .notCitus = groupSelection { false } else { true } }
 
     /// All groups in the view, ordered by number with the coordinator first.
     var groups: [(number: Int, cluster: Cluster)] {
-        switch part {
-        case .undivided: [(CitusGroup.coordinator, cluster)]
+        switch groupSelection {
+        case .notCitus: [(CitusGroup.coordinator, cluster)]
         case .group(let number): [(number, cluster)]
         case .all(let workers):
             [(CitusGroup.coordinator, cluster)] + workers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }

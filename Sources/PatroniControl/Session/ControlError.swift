@@ -9,13 +9,13 @@ enum ControlError: Error, Hashable, Sendable {
     /// The command line is invalid. The command exits with 2.
     case usage(String)
     /// The result has already been printed, and this exit code reports it to scripts.
-    case answered(Int32)
+    case exitStatus(Int32)
 
     /// Returns the exit code. `failure` is the code to use for a failed or aborted command.
     func exitCode(failure: Int32) -> Int32 {
         switch self {
         case .failed, .aborted: failure
-        case .answered(let code): code
+        case .exitStatus(let code): code
         case .usage: 2
         }
     }
@@ -23,7 +23,7 @@ enum ControlError: Error, Hashable, Sendable {
     /// The message to print, or nil if everything has already been printed.
     var message: String? {
         switch self {
-        case .answered: nil
+        case .exitStatus: nil
         case .failed(let text), .usage(let text): "Error: \(text)"
         case .aborted: "Aborted!"
         }

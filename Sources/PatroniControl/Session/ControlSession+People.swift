@@ -20,13 +20,13 @@ extension ControlSession {
 
     /// Returns the user, database and password as libpq connection parameters. libpq supplies defaults for missing
     /// ones.
-    func databaseLogin(
-        _ user: String?, _ database: String?, asksPassword: Bool
+    func databaseCredentials(
+        _ user: String?, _ database: String?, promptsForPassword: Bool
     ) async throws(ControlError) -> ConnectionString {
         var login = ConnectionString()
         login["user"] = user
         login["dbname"] = database
-        guard asksPassword else { return login }
+        guard promptsForPassword else { return login }
         terminal.write("Password: ")
         guard let text = await terminal.readSecret() else { throw .aborted }
         login["password"] = text

@@ -17,8 +17,8 @@ final class ControlSession: Sendable {
     let configuration: ControlConfiguration
     let time: any TimeSource
     let logger: Logger
-    private let stores = Mutex<[ClusterPlace: any ConfigurationStore]>([:])
-    private let groups = Mutex<[String: any GroupStore]>([:])
+    private let dcsClients = Mutex<[ClusterAddress: any DCSClient]>([:])
+    private let groupReaders = Mutex<[String: any CitusGroupReader]>([:])
     private let client = Mutex<MemberClient?>(nil)
 
     init(
@@ -44,50 +44,50 @@ final class ControlSession: Sendable {
     func group(_ option: GroupOption) -> Int? { option.number ?? configuration.citus?.group }
 
     /// Returns the DCS client for a cluster or group. In a Citus cluster, the default group is the coordinator.
-    func store(_ scope: String, _ group: Int?) throws(ControlError) -> any ConfigurationStore {
-        let place = ClusterPlace(scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
-        if let store = stores.withLock({ $0[place] }) { return store }
-        do throws(StoreFailure) {
-            let store = try StoreFactory.make(
-                configuration: configuration.storeConfiguration(scope: scope, group: place.group), isControl: true,
+    func dcs(_ scope: String, _ group: Int?) throws(ControlError) -> any DCSClient {
+        let place = ClusterAddress(scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
+        if let dcs = dcsClients.withLock({ $0[place] }) { return dcs }
+        do throws(DCSError) {
+            let dcs = try DCSFactory.make(
+                configuration: configuration.dcsConfiguration(scope: scope, group: place.group), isControl: true,
                 time: time, logger: logger)
-            stores.withLock { $0[place] = store }
-            return store
+            dcsClients.withLock { $0[place] = dcs }
+            return dcs
         } catch {
             throw .failed(error.explanation)
         }
     }
 
-    private func groups(_ scope: String) throws(StoreFailure) -> any GroupStore {
-        if let store = groups.withLock({ $0[scope] }) { return store }
-        let store = try StoreFactory.groups(
-            configuration: configuration.storeConfiguration(scope: scope, group: nil), time: time, logger: logger)
-        groups.withLock { $0[scope] = store }
-        return store
+    private func groupReader(_ scope: String) throws(DCSError) -> any CitusGroupReader {
+        if let dcs = groupReaders.withLock({ $0[scope] }) { return dcs }
+        let dcs = try DCSFactory.groups(
+            configuration: configuration.dcsConfiguration(scope: scope, group: nil), time: time, logger: logger)
+        groupReaders.withLock { $0[scope] = dcs }
+        return dcs
     }
 
     /// Reads a cluster. If no group is given and the configuration is for Citus, it reads all groups (CTL-015).
     func cluster(_ scope: String, _ group: Int?) async throws(ControlError) -> ClusterView {
         if group == nil, configuration.citus != nil { return try await allGroups(scope) }
-        let store = try store(scope, group)
-        do throws(StoreFailure) {
+        let store = try dcs(scope, group)
+        do throws(DCSError) {
             let cluster = try await store.readCluster(by: deadline())
-            return ClusterView(scope: scope, cluster: cluster, part: group.map { .group($0) } ?? .undivided)
+            return ClusterView(scope: scope, cluster: cluster, groupSelection: group.map { .group($0) } ?? .notCitus)
         } catch {
             throw .failed(error.explanation)
         }
     }
 
     /// Reads the same cluster or group again.
-    func cluster(as view: ClusterView) async throws(ControlError) -> ClusterView {
-        try await cluster(view.scope, view.part.group)
+    func refresh(_ view: ClusterView) async throws(ControlError) -> ClusterView {
+        try await cluster(view.scope, view.groupSelection.group)
     }
 
     private func allGroups(_ scope: String) async throws(ControlError) -> ClusterView {
-        do throws(StoreFailure) {
-            var workers = try await groups(scope).readGroups(by: deadline())
+        do throws(DCSError) {
+            var workers = try await groupReader(scope).readGroups(by: deadline())
             let coordinator = workers.removeValue(forKey: CitusGroup.coordinator) ?? Cluster()
-            return ClusterView(scope: scope, cluster: coordinator, part: .all(workers: workers))
+            return ClusterView(scope: scope, cluster: coordinator, groupSelection: .all(workers: workers))
         } catch {
             throw .failed(error.explanation)
         }
@@ -97,7 +97,7 @@ final class ControlSession: Sendable {
     func send(
         _ method: HTTPRequest.Method, _ endpoint: String, to member: Member, body: JSONObject? = nil,
         within limit: Duration = .seconds(30)
-    ) async throws(HTTPFailure) -> HTTPAnswer {
+    ) async throws(HTTPFailure) -> HTTPClientResponse {
         try await memberClient().send(method, to: member, endpoint, body: body, by: deadline(limit))
     }
 
@@ -114,10 +114,10 @@ final class ControlSession: Sendable {
     }
 
     /// Like ``send(_:_:to:body:within:)``, but fails the command if the member does not respond.
-    func demand(
+    func sendOrFail(
         _ method: HTTPRequest.Method, _ endpoint: String, to member: Member, body: JSONObject? = nil,
         within limit: Duration = .seconds(30)
-    ) async throws(ControlError) -> HTTPAnswer {
+    ) async throws(ControlError) -> HTTPClientResponse {
         do throws(HTTPFailure) {
             return try await send(method, endpoint, to: member, body: body, within: limit)
         } catch {
@@ -139,8 +139,8 @@ final class ControlSession: Sendable {
     }
 
     func close() async {
-        for store in stores.withLock({ $0.values.map { $0 } }) { await store.close() }
-        for store in groups.withLock({ $0.values.map { $0 } }) { await store.close() }
+        for dcs in dcsClients.withLock({ $0.values.map { $0 } }) { await dcs.close() }
+        for dcs in groupReaders.withLock({ $0.values.map { $0 } }) { await dcs.close() }
         await client.withLock { $0 }?.shutdown()
     }
 }

@@ -7,7 +7,7 @@ import PatroniSupport
 enum LocalTime {
 
     /// Formats a time as `2026-11-21 05:00:00`, with `digits` fractional digits.
-    static func stamp(_ time: WallTime, digits: Int = 0) -> String {
+    static func timestamp(_ time: WallTime, digits: Int = 0) -> String {
         let parts = time.parts(offset: LocalTimeZone.offset(at: time))
         let day = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
         let clock = "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))"
@@ -15,29 +15,29 @@ enum LocalTime {
     }
 
     /// Formats the time of day as `05:00:00`.
-    static func clock(_ time: WallTime) -> String { String(stamp(time).suffix(8)) }
+    static func timeOfDay(_ time: WallTime) -> String { String(timestamp(time).suffix(8)) }
 
     /// Returns the time one hour from now as an example for prompts, such as `2026-11-21T06:00`.
     static func example(after now: WallTime) -> String {
         let later = now + .seconds(3600)
-        return stamp(later).prefix(16).split(separator: " ").joined(separator: "T")
+        return timestamp(later).prefix(16).split(separator: " ").joined(separator: "T")
     }
 
     /// Parses a schedule that the operator entered (CTL-104), and returns nil for "now". The time zone defaults to this
     /// host's, and the date defaults to today.
-    static func schedule(_ text: String?, now: WallTime) throws(ControlError) -> ScheduledTime? {
+    static func parseSchedule(_ text: String?, now: WallTime) throws(ControlError) -> ScheduledTime? {
         guard let text, !text.isEmpty, text != "now" else { return nil }
         let today = now.parts(offset: LocalTimeZone.offset(at: now))
-        if let found = TimeText(text, today: today) {
+        if let found = ParsedDateTime(text, today: today) {
             if found.hasZone { return ScheduledTime(WallTime(found.parts), offset: found.parts.offset) }
-            return here(found.parts).schedule
+            return resolveLocal(found.parts).schedule
         }
         // `date` prints a zone abbreviation, which is accepted only if it is the local one for that time of year.
         let words = text.split(separator: " ")
         for name in words where name.allSatisfy(\.isLetter) {
             let rest = words.filter { $0 != name }.joined(separator: " ")
-            guard let found = TimeText(rest, today: today), !found.hasZone else { continue }
-            let (schedule, zone) = here(found.parts)
+            guard let found = ParsedDateTime(rest, today: today), !found.hasZone else { continue }
+            let (schedule, zone) = resolveLocal(found.parts)
             if zone == name { return schedule }
         }
         throw .failed(
@@ -45,7 +45,7 @@ enum LocalTime {
     }
 
     /// Interprets `parts` as local time, and returns that instant and the zone abbreviation in effect.
-    private static func here(_ parts: CalendarParts) -> (schedule: ScheduledTime, zone: String) {
+    private static func resolveLocal(_ parts: CalendarParts) -> (schedule: ScheduledTime, zone: String) {
         var fields = tm()
         fields.tm_year = Int32(parts.year - 1900)
         fields.tm_mon = Int32(parts.month - 1)

@@ -14,19 +14,19 @@ enum ShortOptions {
     private static func separatingLetters(_ arguments: [String]) -> [String] {
         let isShared = arguments.contains { sharedLetters[$0] != nil }
         guard isShared || arguments.contains(where: isJoined) else { return arguments }
-        let valued = OptionNames(helpDump: Patronictl._dumpHelp()).withValue
-        return named(apart(arguments, valued), valued)
+        let optionsWithValue = OptionNames(helpDump: Patronictl._dumpHelp()).withValue
+        return expandingSharedOptions(splittingCombinedOptions(arguments, optionsWithValue), optionsWithValue)
     }
 
     /// The short options that are both global and defined by a subcommand, mapped to the subcommand's long names.
     /// ArgumentParser would treat them as global.
     private static let sharedLetters: [String: [String: String]] = ["query": ["-c": "--command", "-d": "--dbname"]]
 
-    private static func named(_ arguments: [String], _ valued: Set<String>) -> [String] {
+    private static func expandingSharedOptions(_ arguments: [String], _ optionsWithValue: Set<String>) -> [String] {
         var letters: [String: String]?
         var isValue = false
         return arguments.map { argument in
-            defer { isValue = valued.contains(argument) && !isValue }
+            defer { isValue = optionsWithValue.contains(argument) && !isValue }
             if isValue { return argument }
             guard let letters else {
                 if argument.first != "-" { letters = sharedLetters[argument] ?? [:] }
@@ -40,13 +40,13 @@ enum ShortOptions {
         }
     }
 
-    private static func apart(_ arguments: [String], _ valued: Set<String>) -> [String] {
+    private static func splittingCombinedOptions(_ arguments: [String], _ optionsWithValue: Set<String>) -> [String] {
         var result: [String] = []
         for (index, argument) in arguments.enumerated() {
             if argument == "--" { return result + arguments[index...] }
             // The argument after an option that takes a value is that value, even if it looks like an option.
-            if isJoined(argument), index == 0 || !valued.contains(arguments[index - 1]) {
-                result += separated(argument, valued)
+            if isJoined(argument), index == 0 || !optionsWithValue.contains(arguments[index - 1]) {
+                result += separated(argument, optionsWithValue)
             } else {
                 result.append(argument)
             }
@@ -61,12 +61,12 @@ enum ShortOptions {
             && letters.dropFirst().first != "="
     }
 
-    private static func separated(_ argument: String, _ valued: Set<String>) -> [String] {
+    private static func separated(_ argument: String, _ optionsWithValue: Set<String>) -> [String] {
         var result: [String] = []
         var rest = argument.dropFirst()
         while let letter = rest.popFirst() {
             let name = "-\(letter)"
-            if valued.contains(name), !rest.isEmpty { return result + ["\(name)=\(rest)"] }
+            if optionsWithValue.contains(name), !rest.isEmpty { return result + ["\(name)=\(rest)"] }
             result.append(name)
         }
         return result

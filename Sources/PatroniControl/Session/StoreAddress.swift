@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-enum StoreAddress {
+enum DCSAddress {
     private static let ports: [(scheme: String, port: Int)] = [
         ("zookeeper", 2181), ("exhibitor", 8181), ("consul", 8500), ("etcd", 2379), ("etcd3", 2379),
     ]

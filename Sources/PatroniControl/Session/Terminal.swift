@@ -12,13 +12,13 @@ protocol Terminal: Sendable {
     /// Prints the table of members before and after a command acts.
     func show(table: String)
     /// Prints a line to standard error.
-    func complain(_ text: String)
+    func printError(_ text: String)
     /// Reads the next line without its line ending. Returns nil at the end of the input.
     func readLine() async -> String?
     /// Reads the next line without echoing it.
     func readSecret() async -> String?
     /// Whether standard output is a terminal.
-    var isScreen: Bool { get }
+    var isOutputTerminal: Bool { get }
     /// Whether standard input and output are both terminals, so that a person can respond to a prompt.
     var isInteractive: Bool { get }
     /// Whether some output was lost, for example because the disk is full or the pipe was closed.
@@ -32,7 +32,7 @@ extension Terminal {
     func echo(_ text: String) { write(text + "\n") }
 
     func clear() {
-        if isScreen { write("\u{1B}[2J\u{1B}[1;1H") }
+        if isOutputTerminal { write("\u{1B}[2J\u{1B}[1;1H") }
     }
 
     /// Prompts until there is an answer. An empty answer selects the default.
@@ -59,15 +59,15 @@ extension Terminal {
     }
 
     /// Fails the command with the message `refusal` unless the operator answers yes.
-    func require(_ question: String, else refusal: String) async throws(ControlError) {
+    func requireConfirmation(_ question: String, else refusal: String) async throws(ControlError) {
         if try await !confirm(question) { throw .failed(refusal) }
     }
 }
 
 /// This process's standard streams.
 struct StandardTerminal: Terminal {
-    var isScreen: Bool { isatty(STDOUT_FILENO) == 1 }
-    var isInteractive: Bool { isScreen && isatty(STDIN_FILENO) == 1 }
+    var isOutputTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
+    var isInteractive: Bool { isOutputTerminal && isatty(STDIN_FILENO) == 1 }
 
     private static let hasFailed = Atomic(false)
     var hasFailedToWrite: Bool { Self.hasFailed.load(ordering: .relaxed) }
@@ -77,14 +77,14 @@ struct StandardTerminal: Terminal {
         if result == nil { Self.hasFailed.store(true, ordering: .relaxed) }
     }
 
-    func complain(_ text: String) { Output.write(text + "\n", to: STDERR_FILENO) }
+    func printError(_ text: String) { Output.write(text + "\n", to: STDERR_FILENO) }
 
     func readLine() async -> String? {
         await offPool { Swift.readLine() }
     }
 
     func readSecret() async -> String? {
-        guard SecretInput.isPossible else { return await readLine() }
+        guard SecretInput.isAvailable else { return await readLine() }
         let line = await offPool { SecretInput.readLine() }
         echo("")
         return line

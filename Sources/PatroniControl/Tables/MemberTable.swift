@@ -6,21 +6,21 @@ import PatroniSupport
 
 /// Converts a cluster view to text, without side effects.
 struct MemberTable {
-    enum Shape: Equatable {
+    enum Layout: Equatable {
         case list(OutputFormat)
         case topology
 
-        var isForPeople: Bool { self == .list(.pretty) || self == .topology }
+        var isHumanReadable: Bool { self == .list(.pretty) || self == .topology }
     }
 
     let view: ClusterView
     var isExtended = false
-    var shape = Shape.list(.pretty)
+    var layout = Layout.list(.pretty)
 
     /// Returns the complete output, including line breaks.
     func text() -> String {
         let pages = view.groups.map { group in
-            (group: group.number, page: ClusterPage(cluster: group.cluster, settings: group.cluster.settings))
+            (group: group.number, page: ClusterOverview(cluster: group.cluster, settings: group.cluster.settings))
         }
         let rows = pages.flatMap(\.page.rows)
         let extra = extraColumns(rows)
@@ -28,7 +28,7 @@ struct MemberTable {
         var table = OutputTable(columns: Self.columns + extra, rows: [])
         if view.isCitus { table.columns.insert("Group", at: 1) }
         for (group, page) in pages {
-            let members = shape == .topology ? Topology.sorted(page.rows) : page.rows.map { ($0.name.text, $0) }
+            let members = layout == .topology ? Topology.sorted(page.rows) : page.rows.map { ($0.name.text, $0) }
             for (name, row) in members {
                 var values = cells(name, row, hasPorts)
                 for column in extra { values.append(self.extra(column, row)) }
@@ -36,8 +36,8 @@ struct MemberTable {
                 table.rows.append(values)
             }
         }
-        switch shape {
-        case .list(let format) where format != .pretty: return table.machineText(format, leavesOutEmpty: true)
+        switch layout {
+        case .list(let format) where format != .pretty: return table.machineText(format, omittingEmpty: true)
         default: return pretty(table) + pages.map { footer($0.page, of: $0.group) }.joined()
         }
     }
@@ -49,7 +49,7 @@ struct MemberTable {
     ]
 
     /// Returns the optional columns, which are shown with `--extended` or if a member has a value for them (CTL-078).
-    private func extraColumns(_ rows: [ClusterPage.Row]) -> [String] {
+    private func extraColumns(_ rows: [ClusterOverview.Row]) -> [String] {
         let withHost = rows.filter { $0.endpoint != nil }
         let all: [(String, Bool)] = [
             ("Pending restart", withHost.contains { $0.pendingRestart }),
@@ -64,12 +64,12 @@ struct MemberTable {
 
     /// Whether ports must be shown. Host names are enough only if all members use port 5432 and no two share a host
     /// (CTL-084).
-    private func needsPorts(_ rows: [ClusterPage.Row]) -> Bool {
+    private func needsPorts(_ rows: [ClusterOverview.Row]) -> Bool {
         let endpoints = rows.compactMap(\.endpoint)
         return endpoints.contains { $0.port != 5432 } || Set(endpoints.map(\.host)).count < endpoints.count
     }
 
-    private func cells(_ name: String, _ row: ClusterPage.Row, _ hasPorts: Bool) -> [JSON] {
+    private func cells(_ name: String, _ row: ClusterOverview.Row, _ hasPorts: Bool) -> [JSON] {
         let host = row.endpoint.map { hasPorts ? "\($0.host):\($0.port)" : $0.host } ?? ""
         return [
             .string(view.scope), .string(name), .string(host), .string(row.role.title), .string(row.state),
@@ -78,7 +78,7 @@ struct MemberTable {
     }
 
     /// Returns the received and replayed LSNs with their lag. Old members report only one LSN (CTL-087).
-    private func positions(_ row: ClusterPage.Row) -> [JSON] {
+    private func positions(_ row: ClusterOverview.Row) -> [JSON] {
         guard let progress = row.progress else { return ["", "", "", ""] }
         var received = progress.received
         var replayed = progress.replayed
@@ -88,7 +88,7 @@ struct MemberTable {
         return cells(received) + cells(replayed)
     }
 
-    private func cells(_ distance: ClusterPage.Distance) -> [JSON] {
+    private func cells(_ distance: ClusterOverview.Position) -> [JSON] {
         switch distance {
         case .unknown: ["unknown", ""]
         case .known(let position, let lag):
@@ -99,7 +99,7 @@ struct MemberTable {
         }
     }
 
-    private func extra(_ column: String, _ row: ClusterPage.Row) -> JSON {
+    private func extra(_ column: String, _ row: ClusterOverview.Row) -> JSON {
         switch column {
         case "Pending restart": return row.pendingRestart ? "*" : ""
         case "Pending restart reason": return .string(reason(row))
@@ -112,19 +112,19 @@ struct MemberTable {
         }
     }
 
-    private func reason(_ row: ClusterPage.Row) -> String {
+    private func reason(_ row: ClusterOverview.Row) -> String {
         let lines = (row.pendingRestartReason ?? JSONObject()).pairs.map { name, change in
             let old = change["old_value"]?.pythonText ?? ""
             let new = change["new_value"]?.pythonText ?? ""
             let full = "\(name): \(old)->\(new)"
-            return shape.isForPeople && full.count > 50 ? "\(name): [hidden - too long]" : full
+            return layout.isHumanReadable && full.count > 50 ? "\(name): [hidden - too long]" : full
         }
         return lines.joined(separator: "\n")
     }
 
-    private func tags(_ row: ClusterPage.Row) -> JSON {
+    private func tags(_ row: ClusterOverview.Row) -> JSON {
         if row.tags.isEmpty { return "" }
-        switch shape {
+        switch layout {
         case .list(.pretty): return .string(String(YAML.text(.object(row.tags)).dropLast()))
         case .list(.tsv), .topology: return .string(String(YAML.text(.object(row.tags), style: .flow).dropLast()))
         default: return .object(row.tags)
@@ -136,15 +136,15 @@ struct MemberTable {
     private func pretty(_ table: OutputTable) -> String {
         var table = table
         // Drop the leading columns whose values are already in the title.
-        let told = view.part.group == nil ? 1 : 2
-        table.columns = table.columns.dropFirst(told).map { $0.hasSuffix(" Lag") ? "Lag" : $0 }
-        table.rows = table.rows.map { Array($0.dropFirst(told)) }
+        let titleColumnCount = view.groupSelection.group == nil ? 1 : 2
+        table.columns = table.columns.dropFirst(titleColumnCount).map { $0.hasSuffix(" Lag") ? "Lag" : $0 }
+        table.rows = table.rows.map { Array($0.dropFirst(titleColumnCount)) }
         return table.prettyText(title: title, right: ["Group", "Receive LSN", "Replay LSN", "Lag", "TL"])
     }
 
     private var title: String {
-        switch view.part {
-        case .undivided: " Cluster: \(view.scope) (\(identifier)) "
+        switch view.groupSelection {
+        case .notCitus: " Cluster: \(view.scope) (\(identifier)) "
         case .group(let group): " Citus cluster: \(view.scope) (group: \(group), \(identifier)) "
         case .all: " Citus cluster: \(view.scope) "
         }
@@ -159,15 +159,15 @@ struct MemberTable {
         }
     }
 
-    private func footer(_ page: ClusterPage, of group: Int) -> String {
+    private func footer(_ page: ClusterOverview, of group: Int) -> String {
         var lines: [String] = []
         if page.isPaused { lines.append(" Maintenance mode: on") }
         if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let upgrade = cluster.upgrade,
-            upgrade.isUnderway
+            upgrade.isInProgress
         {
             let isLeaderless = upgrade.isOpen && upgrade.problem == nil && cluster.leader == nil
             lines.append(
-                " Upgrade to PostgreSQL \(upgrade.version): \(isLeaderless ? UpgradeWatch.leaderless : upgrade.text)")
+                " Upgrade to PostgreSQL \(upgrade.version): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)")
         }
         if let plan = page.scheduledSwitchover {
             lines.append(" Switchover scheduled at: \(plan.at.iso)")
@@ -175,12 +175,12 @@ struct MemberTable {
                 if let name { lines.append(String(repeating: " ", count: 24 - word.count) + "\(word): \(name)") }
             }
         }
-        if case .all = view.part, !lines.isEmpty { lines.insert("Citus group: \(group)", at: 0) }
+        if case .all = view.groupSelection, !lines.isEmpty { lines.insert("Citus group: \(group)", at: 0) }
         return lines.map { $0 + "\n" }.joined()
     }
 }
 
-extension ClusterPage.Role {
+extension ClusterOverview.Role {
     /// The role in title case, such as `Sync Standby` for `sync_standby`.
     fileprivate var title: String {
         rawValue.split(separator: "_").map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined(separator: " ")
@@ -191,17 +191,17 @@ extension ClusterPage.Role {
 enum Topology {
     /// Returns the leader first and each replica below its upstream, with names indented to draw the tree. Members in a
     /// replication cycle are omitted.
-    static func sorted(_ rows: [ClusterPage.Row]) -> [(String, ClusterPage.Row)] {
-        let leader = rows.first { $0.isLeading }
-        let replicas = rows.filter { !$0.isLeading }
+    static func sorted(_ rows: [ClusterOverview.Row]) -> [(String, ClusterOverview.Row)] {
+        let leader = rows.first { $0.isLeader }
+        let replicas = rows.filter { !$0.isLeader }
         let names = Set(replicas.map(\.name.text))
-        var children: [String: [ClusterPage.Row]] = [:]
+        var children: [String: [ClusterOverview.Row]] = [:]
         for row in replicas {
             let wanted = row.tags["replicatefrom"]?.string ?? ""
             let parent = names.contains(wanted) && wanted != row.name.text ? wanted : leader?.name.text ?? ""
             children[parent, default: []].append(row)
         }
-        var result: [(String, ClusterPage.Row)] = []
+        var result: [(String, ClusterOverview.Row)] = []
         func add(below parent: String, level: Int) {
             for row in children[parent] ?? [] {
                 result.append((String(repeating: "  ", count: level) + "+ " + row.name.text, row))
@@ -214,6 +214,6 @@ enum Topology {
     }
 }
 
-extension ClusterPage.Row {
-    fileprivate var isLeading: Bool { role == .leader || role == .standbyLeader }
+extension ClusterOverview.Row {
+    fileprivate var isLeader: Bool { role == .leader || role == .standbyLeader }
 }

@@ -21,10 +21,10 @@ struct OutputTable {
 
     /// Returns the table in a machine-readable format, ending with a line break. `omittingEmpty` drops empty strings
     /// from JSON and YAML.
-    func machineText(_ format: OutputFormat, leavesOutEmpty: Bool) -> String {
+    func machineText(_ format: OutputFormat, omittingEmpty: Bool) -> String {
         let shown = objects.map { object in
             JSON.object(
-                leavesOutEmpty ? JSONObject(object.pairs.filter { $0.value != "" }.map { ($0.key, $0.value) }) : object)
+                omittingEmpty ? JSONObject(object.pairs.filter { $0.value != "" }.map { ($0.key, $0.value) }) : object)
         }
         switch format {
         case .json: return JSON.array(shown).text(.spaced) + "\n"

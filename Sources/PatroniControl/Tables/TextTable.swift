@@ -17,7 +17,7 @@ struct TextTable {
             $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).printable } }
         }
         let widths = columns.indices.map { column in
-            rowLines.map { row in row[column].map(\.columns).max() ?? 0 }.reduce(columns[column].name.columns, max)
+            rowLines.map { row in row[column].map(\.displayWidth).max() ?? 0 }.reduce(columns[column].name.displayWidth, max)
         }
         let rule = "+" + widths.map { String(repeating: "-", count: $0 + 2) }.joined(separator: "+") + "+"
         let hasRules = rowLines.contains { $0.contains { $0.count > 1 } }
@@ -40,7 +40,7 @@ struct TextTable {
 
     private func line(_ cells: [String], _ widths: [Int]) -> String {
         let padded = cells.enumerated().map { index, cell in
-            let blanks = String(repeating: " ", count: max(0, widths[index] - cell.columns))
+            let blanks = String(repeating: " ", count: max(0, widths[index] - cell.displayWidth))
             return columns[index].alignment == .right ? " \(blanks)\(cell) " : " \(cell)\(blanks) "
         }
         return "|" + padded.joined(separator: "|") + "|"

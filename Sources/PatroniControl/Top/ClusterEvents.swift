@@ -12,11 +12,11 @@ struct ClusterEvent: Hashable {
     /// Returns all events, newest first.
     static func all(in facts: ClusterFacts) -> [ClusterEvent] {
         var events: Set<ClusterEvent> = []
-        var takeovers: [Story] = []
-        for (name, answer) in facts.answers {
+        var takeovers: [TransitionReport] = []
+        for (name, answer) in facts.responses {
             guard let why = answer.why else { continue }
-            for story in [why["last_leader_change"], why["last_change"]].compactMap({ Story(json: $0) }) {
-                events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.inOneLine))
+            for story in [why["last_leader_change"], why["last_change"]].compactMap({ TransitionReport(json: $0) }) {
+                events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.oneLineSummary))
                 if story.isTakeover { takeovers.append(story) }
             }
             if let failure = why["last_failure"], let task = failure["task"]?.string,
@@ -31,11 +31,11 @@ struct ClusterEvent: Hashable {
         }
         for row in facts.cluster.history?.rows.suffix(20) ?? [] {
             guard let leader = row.newLeader, let at = row.time.flatMap(WallTime.init(text:)) else { continue }
-            let isTold = takeovers.contains { story in
+            let isAlreadyListed = takeovers.contains { story in
                 guard let timeline = story.timeline else { return abs((at - story.ended).wholeSeconds) < 120 }
                 return timeline == row.timeline.next
             }
-            if !isTold {
+            if !isAlreadyListed {
                 events.insert(
                     ClusterEvent(at: at, text: "\(leader) became the leader on timeline \(row.timeline.next)"))
             }
@@ -44,9 +44,9 @@ struct ClusterEvent: Hashable {
     }
 }
 
-extension Story {
+extension TransitionReport {
     /// The transition's outcome and trigger. `patronictl why` shows the steps in between.
-    fileprivate var inOneLine: String {
+    fileprivate var oneLineSummary: String {
         // Only the new leader's own record shows why the leader changed.
         if case .following? = before, case .following? = after { return title }
         if let request = lines.first(where: { $0.kind == .operatorRequest }) {

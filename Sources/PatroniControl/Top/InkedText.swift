@@ -3,26 +3,26 @@
 import PatroniSupport
 
 /// The semantic style of a piece of text. The palette determines its colour.
-enum Ink: Sendable, Hashable {
-    case plain, strong, soft, good, warning, bad
+enum TextStyle: Sendable, Hashable {
+    case plain, strong, dim, good, warning, bad
     /// The styles of a full-width status bar.
     case goodBar, warningBar, badBar, unknownBar
     /// The selected row.
-    case chosen
+    case selected
 }
 
-struct InkedLine: Sendable, Hashable, ExpressibleByStringLiteral {
+struct StyledLine: Sendable, Hashable, ExpressibleByStringLiteral {
     struct Run: Sendable, Hashable {
         var text: String
-        var ink: Ink
+        var style: TextStyle
     }
 
     var runs: [Run]
 
-    init(_ text: String, _ ink: Ink = .plain) { runs = [Run(text: text.printable, ink: ink)] }
+    init(_ text: String, _ style: TextStyle = .plain) { runs = [Run(text: text.printable, style: style)] }
     init(stringLiteral value: String) { self.init(value) }
 
-    static func + (left: InkedLine, right: InkedLine) -> InkedLine {
+    static func + (left: StyledLine, right: StyledLine) -> StyledLine {
         var line = left
         line.runs += right.runs
         return line
@@ -31,19 +31,19 @@ struct InkedLine: Sendable, Hashable, ExpressibleByStringLiteral {
     var text: String { runs.map(\.text).joined() }
 
     /// Truncates the line to `width`.
-    func fitted(_ width: Int) -> InkedLine {
+    func truncated(_ width: Int) -> StyledLine {
         var (line, room) = (self, width)
         line.runs = runs.compactMap { run in
             if room <= 0 { return nil }
-            defer { room -= run.text.columns }
-            return Run(text: run.text.fitted(room), ink: run.ink)
+            defer { room -= run.text.displayWidth }
+            return Run(text: run.text.truncated(room), style: run.style)
         }
         return line
     }
 
     func escaped(_ palette: Palette) -> String {
         runs.map { run in
-            let code = palette.code(run.ink)
+            let code = palette.code(run.style)
             return code.isEmpty ? run.text : "\u{1B}[\(code)m\(run.text)\u{1B}[0m"
         }.joined()
     }
@@ -70,13 +70,13 @@ enum Palette: Sendable, Hashable {
         }
     }
 
-    fileprivate func code(_ ink: Ink) -> String {
-        switch (self, ink) {
+    fileprivate func code(_ style: TextStyle) -> String {
+        switch (self, style) {
         case (.none, _), (_, .plain): ""
-        case (.colours, .soft): "2"
-        case (.monochrome, .soft): ""
+        case (.colours, .dim): "2"
+        case (.monochrome, .dim): ""
         case (_, .strong): "1"
-        case (_, .chosen): "7"
+        case (_, .selected): "7"
         case (.colours, .good): "32"
         case (.colours, .warning): "33"
         case (.colours, .bad): "1;31"

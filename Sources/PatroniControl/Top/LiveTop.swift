@@ -9,14 +9,14 @@ import PatroniSupport
 import Synchronization
 
 struct LiveTop {
-    private enum News: Sendable {
+    private enum Event: Sendable {
         case keys([TopKey])
         case facts(ClusterFacts)
-        case said([String])
+        case commandOutput([String])
         /// A periodic tick that redraws the clock and the remaining lease time.
         case tick
         case failed(ControlError)
-        case terminalGone
+        case terminalClosed
     }
 
     private let session: ControlSession
@@ -35,44 +35,44 @@ struct LiveTop {
     }
 
     func run() async throws(ControlError) {
-        do throws(Errno) { try FullScreen.take() } catch {
+        do throws(Errno) { try FullScreen.enter() } catch {
             throw .failed("The terminal can't be used: \(error)")
         }
         let result = await Result.of { () async throws(ControlError) in try await show() }
-        FullScreen.giveBack()
+        FullScreen.restore()
         await session.close()
         try result.get()
     }
 
     /// Runs until the operator quits.
     private func show() async throws(ControlError) {
-        let (stream, news) = AsyncStream.makeStream(of: News.self)
+        let (stream, events) = AsyncStream.makeStream(of: Event.self)
         let sources = [
-            Task { await readKeys(news) }, Task { await look(news) },
+            Task { await readKeys(events) }, Task { await poll(events) },
             Task {
                 while !Task.isCancelled {
                     await session.time.sleep(until: session.deadline(.milliseconds(200)))
-                    news.yield(.tick)
+                    events.yield(.tick)
                 }
             },
         ]
         defer { for source in sources { source.cancel() } }
-        var model = TopModel(facts: ClusterLook(scope, group, session).facts)
+        var model = TopModel(facts: ClusterPoller(scope, group, session).facts)
         var (shown, isKnown) = ("", false)
-        for await one in stream {
-            switch one {
+        for await event in stream {
+            switch event {
             case .keys(let keys):
                 for key in keys {
                     switch model.press(key) {
                     case .quit: return
-                    case .run(let choice): Task { news.yield(.said(await carryOut(choice))) }
+                    case .run(let choice): Task { events.yield(.commandOutput(await execute(choice))) }
                     case nil: break
                     }
                 }
             case .facts(let facts): (model.facts, isKnown) = (facts, true)
-            case .said(let lines): model.hear(lines)
+            case .commandOutput(let lines): model.showOutput(lines)
             case .failed(let error): throw error
-            case .terminalGone: return
+            case .terminalClosed: return
             case .tick: break
             }
             let frame = isKnown ? frame(model) : "\u{1B}[H\u{1B}[J Asking the store about \(scope.printable) ..."
@@ -88,23 +88,23 @@ struct LiveTop {
         return "\u{1B}[H" + screen.lines.map { $0.escaped(palette) + "\u{1B}[K" }.joined(separator: "\r\n") + "\u{1B}[J"
     }
 
-    private func readKeys(_ news: AsyncStream<News>.Continuation) async {
-        while let bytes = await FullScreen.typed() { news.yield(.keys(TopKey.read(bytes))) }
-        news.yield(.terminalGone)
+    private func readKeys(_ events: AsyncStream<Event>.Continuation) async {
+        while let bytes = await FullScreen.readInput() { events.yield(.keys(TopKey.read(bytes))) }
+        events.yield(.terminalClosed)
     }
 
-    private func look(_ news: AsyncStream<News>.Continuation) async {
-        var watch = ClusterLook(scope, group, session)
+    private func poll(_ events: AsyncStream<Event>.Continuation) async {
+        var poller = ClusterPoller(scope, group, session)
         while !Task.isCancelled {
             let start = session.time.now
-            do throws(ControlError) { try await watch.readStore() } catch {
-                news.yield(.failed(error))
+            do throws(ControlError) { try await poller.readDCS() } catch {
+                events.yield(.failed(error))
                 return
             }
             // Show the DCS state immediately, without waiting for unreachable members.
-            if !watch.facts.answers.isEmpty { news.yield(.facts(watch.facts)) }
-            await watch.askMembers()
-            news.yield(.facts(watch.facts))
+            if !poller.facts.responses.isEmpty { events.yield(.facts(poller.facts)) }
+            await poller.queryMembers()
+            events.yield(.facts(poller.facts))
             await session.time.sleep(until: start + .seconds(1))
         }
     }
@@ -112,8 +112,8 @@ struct LiveTop {
     private var groupOption: [String] { group.map { ["--group", String($0)] } ?? [] }
 
     /// Runs the patronictl command as if it had been typed, and returns its output.
-    private func carryOut(_ choice: TopQuestion.Choice) async -> [String] {
-        let terminal = QuietTerminal(answers: choice.answers)
+    private func execute(_ choice: TopPrompt.Choice) async -> [String] {
+        let terminal = CapturingTerminal(answers: choice.answers)
         guard let parsed = try? Patronictl.parseAsRoot(choice.command + groupOption),
             let command = parsed as? any ControlCommand
         else {
@@ -129,12 +129,12 @@ struct LiveTop {
 }
 
 /// Captures a command's output and answers its prompts from a prepared list.
-final class QuietTerminal: Terminal {
+final class CapturingTerminal: Terminal {
     private let state: Mutex<(answers: [String], text: String)>
 
     init(answers: [String] = []) { state = Mutex((answers, "")) }
 
-    var isScreen: Bool { false }
+    var isOutputTerminal: Bool { false }
     var isInteractive: Bool { false }
     var hasFailedToWrite: Bool { false }
 
@@ -145,7 +145,7 @@ final class QuietTerminal: Terminal {
     }
 
     func write(_ text: String) { state.withLock { $0.text += text } }
-    func complain(_ text: String) { write(text + "\n") }
+    func printError(_ text: String) { write(text + "\n") }
     /// Prints nothing, because the members are already on the screen.
     func show(table: String) {}
 

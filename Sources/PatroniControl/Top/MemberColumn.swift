@@ -24,10 +24,10 @@ struct MemberColumn {
     static func fitting(_ room: Int, _ members: [Assessment.Member], _ cluster: Assessment) -> [MemberColumn] {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
-            let widest = members.map { column.text($0, cluster).columns }.reduce(0, max)
+            let widest = members.map { column.text($0, cluster).displayWidth }.reduce(0, max)
             // Skip an empty column. For example, Patroni members report no guards, and none are known without the DCS.
             if widest == 0 { return nil }
-            column.width = max(column.title.columns, widest)
+            column.width = max(column.title.displayWidth, widest)
             return column
         }
         func needed() -> Int { columns.reduce(-2) { $0 + $1.width + 2 } }
@@ -53,16 +53,16 @@ struct MemberColumn {
             case .standbyLeader: return "standby leader"
             case .syncStandby: return "sync replica"
             case .quorumStandby: return "quorum replica"
-            case .replica: return member.leads ? "primary" : "replica"
+            case .replica: return member.isLeader ? "primary" : "replica"
             case nil: return ""
             }
         case .state:
-            var words = [member.trouble?.brief ?? (member.isSilent ? "does not answer" : row?.state ?? "")]
+            var words = [member.problem?.brief ?? (member.isUnreachable ? "does not answer" : row?.state ?? "")]
             if row?.pendingRestart == true { words.append("needs a restart") }
-            if row.map({ !Tags($0.tags).mayLead }) == true { words.append("never leads") }
+            if row.map({ !Tags($0.tags).isEligibleForPromotion }) == true { words.append("never leads") }
             return words.joined(separator: ", ").printable
         case .lag:
-            return member.lag?.short ?? ""
+            return member.lag?.humanReadable ?? ""
         case .timeline: return row?.timeline.map { "\($0)" } ?? ""
         case .guards: return (row?.guards ?? "").printable
         }

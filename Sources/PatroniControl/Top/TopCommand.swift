@@ -17,14 +17,14 @@ struct TopCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.scope(clusterName)
-        let palette = Palette(ProcessEnvironment.readForOthers())
-        if session.terminal.isScreen, palette != .none, FullScreen.size != nil {
+        let palette = Palette(ProcessEnvironment.readForChildProcesses())
+        if session.terminal.isOutputTerminal, palette != .none, FullScreen.size != nil {
             return try await LiveTop(scope, session.group(group), session, palette).run()
         }
-        var watch = ClusterLook(scope, session.group(group), session)
-        try await watch.readStore()
-        await watch.askMembers()
-        let screen = TopScreen(TopModel(facts: watch.facts), now: session.now, width: 120, height: nil)
+        var poller = ClusterPoller(scope, session.group(group), session)
+        try await poller.readDCS()
+        await poller.queryMembers()
+        let screen = TopScreen(TopModel(facts: poller.facts), now: session.now, width: 120, height: nil)
         for line in screen.lines { session.terminal.echo(String(line.text.dropLast { $0 == " " })) }
     }
 }

@@ -35,48 +35,48 @@ struct TopModel: Sendable {
     enum Panel: Sendable, Hashable {
         case events
         case help
-        case asking(TopQuestion)
+        case prompt(TopPrompt)
         /// A command is running.
-        case working(String)
-        case told([String], from: Int)
+        case running(String)
+        case output([String], from: Int)
     }
 
-    enum Order: Sendable, Hashable {
+    enum Effect: Sendable, Hashable {
         case quit
-        case run(TopQuestion.Choice)
+        case run(TopPrompt.Choice)
     }
 
     var facts: ClusterFacts
     var panel = Panel.events
 
     /// Handles a key press. Returns nil if the screen only needs to be redrawn.
-    mutating func press(_ key: TopKey) -> Order? {
+    mutating func press(_ key: TopKey) -> Effect? {
         switch (panel, key) {
         case (_, .character("q")): return .quit
         // Commands run one at a time, because the next one can depend on the result of this one.
-        case (.working, _): return nil
-        case (.asking(let question), .character("y")):
-            panel = .working("patronictl " + question.chosen.command.joined(separator: " "))
-            return .run(question.chosen)
-        case (.asking(let question), _): panel = answer(key, to: question)
-        case (.told(let lines, let first), .up): panel = .told(lines, from: max(0, first - 1))
-        case (.told(let lines, let first), .down): panel = .told(lines, from: min(lines.count - 1, first + 1))
+        case (.running, _): return nil
+        case (.prompt(let question), .character("y")):
+            panel = .running("patronictl " + question.selectedChoice.command.joined(separator: " "))
+            return .run(question.selectedChoice)
+        case (.prompt(let question), _): panel = answer(key, to: question)
+        case (.output(let lines, let first), .up): panel = .output(lines, from: max(0, first - 1))
+        case (.output(let lines, let first), .down): panel = .output(lines, from: min(lines.count - 1, first + 1))
         case (_, .character("?")), (_, .character("h")): panel = panel == .help ? .events : .help
         case (_, .character("w")):
             let command = ["why", facts.scope]
-            panel = .working("patronictl why")
+            panel = .running("patronictl why")
             return .run(.init(name: "why", explanation: "", command: command))
         case (_, .character(let letter)) where "srip".contains(letter):
             panel =
-                Assessment(facts).question(for: letter).map(Panel.asking)
-                ?? .told([Assessment.refusal(of: letter)], from: 0)
+                Assessment(facts).prompt(for: letter).map(Panel.prompt)
+                ?? .output([Assessment.unavailableMessage(for: letter)], from: 0)
         case (_, .escape), (_, .enter): panel = .events
         default: break
         }
         return nil
     }
 
-    private func answer(_ key: TopKey, to question: TopQuestion) -> Panel {
+    private func answer(_ key: TopKey, to question: TopPrompt) -> Panel {
         var question = question
         switch key {
         case .up: question.move(by: -1)
@@ -84,13 +84,13 @@ struct TopModel: Sendable {
         case .escape, .character("n"): return .events
         case .character(let digit):
             if let number = digit.wholeNumberValue, question.choices.indices.contains(number - 1) {
-                question.place = number - 1
+                question.selectedIndex = number - 1
             }
         case .enter: break
         }
-        return .asking(question)
+        return .prompt(question)
     }
 
     /// Shows a command's output.
-    mutating func hear(_ lines: [String]) { panel = .told(lines.isEmpty ? ["Done."] : lines, from: 0) }
+    mutating func showOutput(_ lines: [String]) { panel = .output(lines.isEmpty ? ["Done."] : lines, from: 0) }
 }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniDiagnostics
 
-struct TopQuestion: Sendable, Hashable {
+struct TopPrompt: Sendable, Hashable {
     struct Choice: Sendable, Hashable {
         var name: String
         /// Describes what will happen to which member, and at what cost.
@@ -16,28 +16,28 @@ struct TopQuestion: Sendable, Hashable {
 
     var title: String
     var choices: [Choice]
-    var place = 0
+    var selectedIndex = 0
 
-    var chosen: Choice { choices[place] }
+    var selectedChoice: Choice { choices[selectedIndex] }
 
-    mutating func move(by steps: Int) { place = min(max(0, place + steps), choices.count - 1) }
+    mutating func move(by steps: Int) { selectedIndex = min(max(0, selectedIndex + steps), choices.count - 1) }
 }
 
 extension Assessment {
     /// Returns the prompt for a hotkey, or nil if the action applies to no member.
-    func question(for key: Character) -> TopQuestion? {
-        let question: TopQuestion? =
+    func prompt(for key: Character) -> TopPrompt? {
+        let question: TopPrompt? =
             switch key {
-            case "s": leader == nil ? failover : switchover
-            case "r": restart
-            case "i": reinitialize
-            case "p": pause
+            case "s": leader == nil ? failoverPrompt : switchoverPrompt
+            case "r": restartPrompt
+            case "i": reinitializePrompt
+            case "p": pausePrompt
             default: nil
             }
         return question.flatMap { $0.choices.isEmpty ? nil : $0 }
     }
 
-    static func refusal(of key: Character) -> String {
+    static func unavailableMessage(for key: Character) -> String {
         switch key {
         case "s": "There is no member that could lead instead."
         case "i": "There is no replica whose agent answers: only that can copy it anew."
@@ -46,62 +46,62 @@ extension Assessment {
     }
 
     private var scope: String { facts.scope }
-    private var awake: [Member] { members.filter { !$0.isSilent && $0.row?.apiURL != nil } }
+    private var controllableMembers: [Member] { members.filter { !$0.isUnreachable && $0.row?.apiURL != nil } }
 
-    private var switchover: TopQuestion? {
+    private var switchoverPrompt: TopPrompt? {
         guard let leader else { return nil }
         let command = ["switchover", scope, "--leader", leader.name.text, "--force"]
         let cost = "Clients lose their connections and can't write until then, usually for a few seconds."
         var choices = candidates.map { member in
-            TopQuestion.Choice(
-                name: "\(member.name)  \(member.distance)",
+            TopPrompt.Choice(
+                name: "\(member.name)  \(member.lagText)",
                 explanation: "\(leader.name) stops and comes back as a replica; \(member.name) takes over. \(cost)",
                 command: command + ["--candidate", member.name.text])
         }
         // In maintenance mode there is no election, so the candidate must be specified.
         if !settings.isPaused, choices.count > 1 {
             choices.append(
-                TopQuestion.Choice(
+                TopPrompt.Choice(
                     name: "the best replica",
                     explanation:
                         "\(leader.name) stops and comes back as a replica; the best replica takes over. \(cost)",
                     command: command))
         }
-        return TopQuestion(title: "Switch over from \(leader.name) to", choices: choices)
+        return TopPrompt(title: "Switch over from \(leader.name) to", choices: choices)
     }
 
-    private var failover: TopQuestion {
-        TopQuestion(
+    private var failoverPrompt: TopPrompt {
+        TopPrompt(
             title: "No member leads. Which one shall?",
-            choices: awake.map { member in
-                TopQuestion.Choice(
-                    name: "\(member.name)  \(member.distance)",
+            choices: controllableMembers.map { member in
+                TopPrompt.Choice(
+                    name: "\(member.name)  \(member.lagText)",
                     explanation:
                         "\(member.name) takes over as it is. What it has not received from the last leader is lost.",
                     command: ["failover", scope, "--candidate", member.name.text, "--force"])
             })
     }
 
-    private var restart: TopQuestion {
-        TopQuestion(
+    private var restartPrompt: TopPrompt {
+        TopPrompt(
             title: "Restart PostgreSQL on",
-            choices: awake.map { member in
-                TopQuestion.Choice(
+            choices: controllableMembers.map { member in
+                TopPrompt.Choice(
                     name: member.name.text,
-                    explanation: member.leads
+                    explanation: member.isLeader
                         ? "Nothing can be written until \(member.name) is up again, usually for some seconds. No replica takes over."
                         : "The clients of \(member.name) lose their connections. The leader is not touched.",
                     command: ["restart", scope, member.name.text, "--force"])
             })
     }
 
-    private var reinitialize: TopQuestion {
-        let cost = copyCost.map { " (\($0))" } ?? ". This may take long"
-        return TopQuestion(
+    private var reinitializePrompt: TopPrompt {
+        let cost = reinitCost.map { " (\($0))" } ?? ". This may take long"
+        return TopPrompt(
             title: "Delete all data and copy them anew on",
-            choices: awake.filter { !$0.leads }.map { member in
-                TopQuestion.Choice(
-                    name: "\(member.name)  \(member.trouble?.brief ?? "is well")",
+            choices: controllableMembers.filter { !$0.isLeader }.map { member in
+                TopPrompt.Choice(
+                    name: "\(member.name)  \(member.problem?.brief ?? "is well")",
                     explanation:
                         "All data on \(member.name) are deleted and copied anew from another member\(cost); until then \(member.name)"
                         + " answers no query and can't take over.",
@@ -109,25 +109,25 @@ extension Assessment {
             })
     }
 
-    private var pause: TopQuestion {
+    private var pausePrompt: TopPrompt {
         let choice =
             settings.isPaused
-            ? TopQuestion.Choice(
+            ? TopPrompt.Choice(
                 name: "end maintenance mode",
                 explanation:
                     "The agents take care of PostgreSQL again. If no member leads, a replica takes over at once.",
                 command: ["resume", scope, "--wait"])
-            : TopQuestion.Choice(
+            : TopPrompt.Choice(
                 name: "start maintenance mode",
                 explanation:
                     "PostgreSQL goes on as it is, and you may stop and start it yourself. No replica takes over if the leader"
                     + " fails, until you end maintenance mode.",
                 command: ["pause", scope, "--wait"])
-        return TopQuestion(title: "Maintenance mode is \(settings.isPaused ? "on" : "off")", choices: [choice])
+        return TopPrompt(title: "Maintenance mode is \(settings.isPaused ? "on" : "off")", choices: [choice])
     }
 }
 
 extension Assessment.Member {
     /// The member's replication lag as text.
-    var distance: String { lag.map { "\($0.short) behind" } ?? "lag unknown" }
+    var lagText: String { lag.map { "\($0.humanReadable) behind" } ?? "lag unknown" }
 }

@@ -11,21 +11,21 @@ struct TopScreen {
     /// The screen height, or nil for non-interactive output that has no height limit.
     let height: Int?
 
-    private let cluster: Assessment
+    private let assessment: Assessment
 
     init(_ model: TopModel, now: WallTime, width: Int, height: Int?) {
         self.model = model
         self.now = now
         self.width = max(20, width)
         self.height = height
-        cluster = Assessment(model.facts, namesKeys: height != nil)
+        assessment = Assessment(model.facts, showsHotkeys: height != nil)
     }
 
     /// The lines of the screen. Sections are ordered by importance, and each one is truncated from the bottom if it
     /// does not fit.
-    var lines: [InkedLine] {
-        var top = [heading] + verdict
-        let gap: [InkedLine] = [""]
+    var lines: [StyledLine] {
+        var top = [heading] + headlineLines
+        let gap: [StyledLine] = [""]
         guard let height else { return Self.all([top, gap, members(Int.max), notes, gap, panel(Int.max)], width) }
         // On a very short screen, the header has priority.
         top = Array(top.prefix(max(2, height - 4)))
@@ -37,53 +37,53 @@ struct TopScreen {
         let notes = Array(notes.prefix(max(0, room - wanted)))
         room -= notes.count
         let below = room > 1 ? gap + panel(room - 1) : panel(room)
-        let empty = [InkedLine](repeating: "", count: max(0, room - below.count))
+        let empty = [StyledLine](repeating: "", count: max(0, room - below.count))
         let body = Self.all([top, middle, notes, below, empty], width)
-        return body.prefix(max(0, height - 1)) + [keys.fitted(width)]
+        return body.prefix(max(0, height - 1)) + [hotkeyLine.truncated(width)]
     }
 
-    private static func all(_ parts: [[InkedLine]], _ width: Int) -> [InkedLine] {
-        parts.flatMap { $0.map { $0.fitted(width) } }
+    private static func all(_ parts: [[StyledLine]], _ width: Int) -> [StyledLine] {
+        parts.flatMap { $0.map { $0.truncated(width) } }
     }
 
     // MARK: Header
 
-    private var heading: InkedLine {
-        let clock = LocalTime.clock(now)
-        let name = " \(cluster.facts.scope)"
-        return InkedLine(name.padded(max(0, width - clock.columns - 1)), .strong) + InkedLine(clock, .soft)
+    private var heading: StyledLine {
+        let clock = LocalTime.timeOfDay(now)
+        let name = " \(assessment.facts.scope)"
+        return StyledLine(name.padded(max(0, width - clock.displayWidth - 1)), .strong) + StyledLine(clock, .dim)
     }
 
-    private var verdict: [InkedLine] {
-        let headline = cluster.headline(at: now)
-        let (mark, bar): (String, Ink) =
+    private var headlineLines: [StyledLine] {
+        let headline = assessment.headline(at: now)
+        let (mark, bar): (String, TextStyle) =
             switch headline.level {
             case .good: (" ok ", .goodBar)
             case .warning: (" !  ", .warningBar)
             case .bad: (" !! ", .badBar)
             case .unknown: (" ?  ", .unknownBar)
             }
-        var lines: [InkedLine] = []
-        for (index, line) in headline.says.wrapped(width - 5).enumerated() {
-            lines.append(InkedLine(((index == 0 ? mark : "    ") + line).padded(width), bar))
+        var lines: [StyledLine] = []
+        for (index, line) in headline.message.wrapped(width - 5).enumerated() {
+            lines.append(StyledLine(((index == 0 ? mark : "    ") + line).padded(width), bar))
         }
-        for line in headline.todo.wrapped(width - 5) { lines.append(InkedLine("    " + line, .strong)) }
+        for line in headline.advice.wrapped(width - 5) { lines.append(StyledLine("    " + line, .strong)) }
         for item in headline.items {
             for (index, line) in item.wrapped(width - 7).enumerated() {
-                lines.append(InkedLine((index == 0 ? "    - " : "      ") + line))
+                lines.append(StyledLine((index == 0 ? "    - " : "      ") + line))
             }
         }
         return lines
     }
 
-    private var secondsLeft: Int64? { cluster.facts.lease.map { max(0, ($0.ends - now).secondsRoundedUp) } }
+    private var secondsLeft: Int64? { assessment.facts.lease.map { max(0, ($0.expiresAt - now).secondsRoundedUp) } }
 
     // MARK: Members
 
-    private func members(_ room: Int) -> [InkedLine] {
-        let all = cluster.members
+    private func members(_ room: Int) -> [StyledLine] {
+        let all = assessment.members
         if all.isEmpty { return [] }
-        let columns = MemberColumn.fitting(width - 1, all, cluster)
+        let columns = MemberColumn.fitting(width - 1, all, assessment)
         let head = columns.map { $0.title.padded($0.width) }.joined(separator: "  ")
         var shown = all
         // The member rows have priority over the lease bar.
@@ -91,143 +91,143 @@ struct TopScreen {
         let rows = room - 1 - (lease == nil ? 0 : 1)
         if all.count > rows {
             // The leader and the members with problems come first.
-            let ill = all.filter { $0.leads || $0.trouble != nil }
-            shown = Array((ill + all.filter { !$0.leads && $0.trouble == nil }).prefix(max(0, rows - 1)))
+            let important = all.filter { $0.isLeader || $0.problem != nil }
+            shown = Array((important + all.filter { !$0.isLeader && $0.problem == nil }).prefix(max(0, rows - 1)))
         }
-        var lines = [InkedLine(" " + head, .soft)]
+        var lines = [StyledLine(" " + head, .dim)]
         for member in shown {
             lines.append(row(member, columns))
-            if member.leads, let lease { lines.append(lease) }
+            if member.isLeader, let lease { lines.append(lease) }
         }
-        if shown.count < all.count { lines.append(InkedLine(" and \(all.count - shown.count) more", .soft)) }
+        if shown.count < all.count { lines.append(StyledLine(" and \(all.count - shown.count) more", .dim)) }
         return lines
     }
 
-    private func row(_ member: Assessment.Member, _ columns: [MemberColumn]) -> InkedLine {
-        let state: Ink = member.level == .bad ? .bad : member.level == .warning ? .warning : .good
-        var line: InkedLine = " "
+    private func row(_ member: Assessment.Member, _ columns: [MemberColumn]) -> StyledLine {
+        let state: TextStyle = member.level == .bad ? .bad : member.level == .warning ? .warning : .good
+        var line: StyledLine = " "
         for (index, column) in columns.enumerated() {
-            let ink: Ink =
+            let ink: TextStyle =
                 switch column.kind {
-                case .name: member.leads ? .strong : .plain
+                case .name: member.isLeader ? .strong : .plain
                 case .state: state
                 default: .plain
                 }
             if index > 0 { line = line + "  " }
-            line = line + InkedLine(column.text(member, cluster).padded(column.width), ink)
+            line = line + StyledLine(column.text(member, assessment).padded(column.width), ink)
         }
         return line
     }
 
-    private var leaseLine: InkedLine? {
-        guard let leader = cluster.leader else { return nil }
-        if cluster.facts.answers[leader.name]?.goesOnWithoutStore == true {
-            return InkedLine("   goes on without the store, as all members agree", .warning)
+    private var leaseLine: StyledLine? {
+        guard let leader = assessment.leader else { return nil }
+        if assessment.facts.responses[leader.name]?.isFailsafeActive == true {
+            return StyledLine("   goes on without the store, as all members agree", .warning)
         }
-        guard let lease = cluster.facts.lease, let left = secondsLeft, lease.holder == leader.name else { return nil }
+        guard let lease = assessment.facts.lease, let left = secondsLeft, lease.holder == leader.name else { return nil }
         let (whole, length) = (max(1, lease.ttl.wholeSeconds), max(4, min(30, width - 34)))
         let full = min(length, Int(left) * length / Int(whole))
         let bar = String(repeating: "#", count: full) + String(repeating: "-", count: length - full)
         let words = left <= 0 ? "has ended" : width < 38 ? "\(left) s left" : "\(left) s of \(whole) s left"
-        return InkedLine("   lease [\(bar)] \(words)", left * 3 > whole ? .soft : .warning)
+        return StyledLine("   lease [\(bar)] \(words)", left * 3 > whole ? .dim : .warning)
     }
 
     /// Notes about scheduled switchovers and restarts, and about what a failover would wait for.
-    private var notes: [InkedLine] {
+    private var notes: [StyledLine] {
         var notes: [String] = []
-        if let plan = ClusterPage(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {
+        if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {
             notes.append(
-                "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.stamp(plan.at.time)).")
+                "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.timestamp(plan.at.time)).")
         }
-        for member in cluster.members {
+        for member in assessment.members {
             guard let restart = member.row?.scheduledRestart, let schedule = restart["schedule"]?.string else {
                 continue
             }
             notes.append("A restart of \(member.name) is planned for \(schedule).")
         }
         if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedChange(in: $0.values) }) {
-            notes.append("Note: \(change.described). Keep it: patronictl edit-config --confirmed")
+            notes.append("Note: \(change.summary). Keep it: patronictl edit-config --confirmed")
         }
         // Omit the members' problems if an unreachable leader or DCS explains them.
-        let isHeard = cluster.leader?.isSilent == false && cluster.facts.storeTrouble == nil
-        for answer in cluster.facts.answers.sorted(by: { $0.key < $1.key }) where isHeard {
+        let isLeaderReachable = assessment.leader?.isUnreachable == false && assessment.facts.dcsError == nil
+        for answer in assessment.facts.responses.sorted(by: { $0.key < $1.key }) where isLeaderReachable {
             guard let trouble = answer.value.why?["trouble"]?.string else { continue }
             notes.append("\(answer.key) says: \(trouble)")
         }
-        let page = cluster.leader.flatMap { cluster.facts.answers[$0.name]?.why }
+        let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.why }
         if let obstacle = page?["sealed_failover"]?["obstacle"]?.string {
             notes.append("A failover waits for the lease: \(obstacle).")
         }
-        return notes.flatMap { $0.wrapped(width - 2).prefix(2) }.map { InkedLine(" " + $0) }
+        return notes.flatMap { $0.wrapped(width - 2).prefix(2) }.map { StyledLine(" " + $0) }
     }
 
     // MARK: Bottom panel
 
-    private func panel(_ room: Int) -> [InkedLine] {
+    private func panel(_ room: Int) -> [StyledLine] {
         if room <= 0 { return [] }
         switch model.panel {
         case .events: return Array(events(room).prefix(room))
         case .help: return Array(Self.help.flatMap { wrapped($0) }.prefix(room))
-        case .working(let command): return [InkedLine(" \(command)", .strong), " Waiting for the answer ..."]
-        case .told(let lines, let first):
+        case .running(let command): return [StyledLine(" \(command)", .strong), " Waiting for the answer ..."]
+        case .output(let lines, let first):
             let all = lines.flatMap { wrapped($0) }
             return Array(all.dropFirst(min(first, all.count - 1)).prefix(room))
-        case .asking(let question): return ask(question, room)
+        case .prompt(let question): return promptLines(question, room)
         }
     }
 
     /// Wraps a line and keeps its indentation on every resulting line.
-    private func wrapped(_ line: String) -> [InkedLine] {
+    private func wrapped(_ line: String) -> [StyledLine] {
         let indent = min(line.prefix { $0 == " " }.count, width / 4)
         let blanks = String(repeating: " ", count: indent + 1)
-        return line.wrapped(width - indent - 2).map { InkedLine(blanks + $0) }
+        return line.wrapped(width - indent - 2).map { StyledLine(blanks + $0) }
     }
 
-    private func events(_ room: Int) -> [InkedLine] {
+    private func events(_ room: Int) -> [StyledLine] {
         let events = ClusterEvent.all(in: model.facts).prefix(min(room - 1, 12))
         if events.isEmpty { return [] }
-        let today = LocalTime.stamp(now).prefix(10)
-        return [InkedLine(" Last events", .soft)]
+        let today = LocalTime.timestamp(now).prefix(10)
+        return [StyledLine(" Last events", .dim)]
             + events.flatMap { event in
-                let stamp = LocalTime.stamp(event.at)
+                let stamp = LocalTime.timestamp(event.at)
                 let time = stamp.hasPrefix(today) ? "\(stamp.suffix(8))" : "\(stamp.prefix(16))"
                 return event.text.wrapped(width - time.count - 4).enumerated().map { index, line in
-                    InkedLine(" " + (index == 0 ? time : String(repeating: " ", count: time.count)) + "  ", .soft)
-                        + InkedLine(line, event.isFailure ? .warning : .plain)
+                    StyledLine(" " + (index == 0 ? time : String(repeating: " ", count: time.count)) + "  ", .dim)
+                        + StyledLine(line, event.isFailure ? .warning : .plain)
                 }
             }
     }
 
-    private func ask(_ question: TopQuestion, _ room: Int) -> [InkedLine] {
-        let what = question.chosen.explanation.wrapped(width - 2).map { InkedLine(" " + $0) }
-        let command = "patronictl " + question.chosen.command.joined(separator: " ")
+    private func promptLines(_ question: TopPrompt, _ room: Int) -> [StyledLine] {
+        let what = question.selectedChoice.explanation.wrapped(width - 2).map { StyledLine(" " + $0) }
+        let command = "patronictl " + question.selectedChoice.command.joined(separator: " ")
         let end =
             what + [
-                InkedLine(" " + command, .soft),
-                InkedLine(
+                StyledLine(" " + command, .dim),
+                StyledLine(
                     " y  do it    Esc  leave it" + (question.choices.count > 1 ? "    up, down  choose" : ""), .strong),
             ]
         // The prompt and its keys always stay visible, so choices are dropped first.
         let count = max(1, min(question.choices.count, room - end.count - 1))
-        let first = min(max(0, question.place - count + 1), question.choices.count - count)
+        let first = min(max(0, question.selectedIndex - count + 1), question.choices.count - count)
         let choices = question.choices.indices.dropFirst(first).prefix(count).map { index in
-            let isChosen = index == question.place
-            return InkedLine(
-                " \(isChosen ? ">" : " ") \(question.choices[index].name) ", isChosen ? .chosen : .plain)
+            let isChosen = index == question.selectedIndex
+            return StyledLine(
+                " \(isChosen ? ">" : " ") \(question.choices[index].name) ", isChosen ? .selected : .plain)
         }
-        let all = [InkedLine(" " + question.title, .strong)] + choices
+        let all = [StyledLine(" " + question.title, .strong)] + choices
         return Array(all.prefix(max(2, room - end.count))) + end.suffix(max(1, room - 2))
     }
 
-    private var keys: InkedLine {
+    private var hotkeyLine: StyledLine {
         switch model.panel {
-        case .asking, .working: return InkedLine(" q quit", .soft)
-        case .events, .help, .told: break
+        case .prompt, .running: return StyledLine(" q quit", .dim)
+        case .events, .help, .output: break
         }
-        let isPaused = cluster.settings.isPaused
+        let isPaused = assessment.settings.isPaused
         let long =
-            " s \(cluster.leader == nil ? "failover" : "switchover")  r restart  i reinit  p \(isPaused ? "resume" : "pause")  w why  ? help  q quit"
-        return InkedLine(long.columns <= width ? long : " s r i p w  ? help  q quit", .soft)
+            " s \(assessment.leader == nil ? "failover" : "switchover")  r restart  i reinit  p \(isPaused ? "resume" : "pause")  w why  ? help  q quit"
+        return StyledLine(long.displayWidth <= width ? long : " s r i p w  ? help  q quit", .dim)
     }
 
     private static let help = [

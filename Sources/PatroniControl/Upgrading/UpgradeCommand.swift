@@ -53,46 +53,46 @@ struct UpgradeCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
-        let watch = UpgradeWatch(store: try session.store(view.scope, view.part.group), session: session)
-        let last = try await watch.plan()
-        if abort { return try await callOff(last, watch, session) }
+        let monitor = UpgradeMonitor(dcs: try session.dcs(view.scope, view.groupSelection.group), session: session)
+        let last = try await monitor.plan()
+        if abort { return try await cancel(last, monitor, session) }
         if goesOn {
             guard let last else { throw .failed("there has been no upgrade") }
-            if last.isUnderway { return try await watch.follow(last) }
+            if last.isInProgress { return try await monitor.follow(last) }
             if last.step == .done {
                 session.terminal.echo("Upgrade to PostgreSQL \(last.version): done")
-                return watch.printAdvice(last)
+                return monitor.printAdvice(last)
             }
-        } else if let last, last.isUnderway, !check {
+        } else if let last, last.isInProgress, !check {
             throw .failed("the upgrade to PostgreSQL \(last.version) is under way: --continue watches it")
         }
         guard let version = version ?? last?.version else { throw .failed("name the new major version, such as 17") }
-        let question = UpgradeQuestion(version: version, programs: binDir ?? (goesOn ? last?.programs : nil))
+        let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
         session.terminal.echo(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
-        let found = await UpgradeCheck(view, question, reinitializesManually: manualReinit, session)
+        let found = await UpgradeCheck(view, request, reinitializesManually: manualReinit, session)
         for line in found.lines { session.terminal.echo(line) }
-        if !found.isPossible { throw .answered(1) }
+        if !found.isPossible { throw .exitStatus(1) }
         if check { return }
         if !force.isForced {
-            try await session.terminal.require(
+            try await session.terminal.requireConfirmation(
                 "Are you sure you want to bring \(view.scope) to PostgreSQL \(version)? There is no way back afterwards",
                 else: "Aborted upgrade")
         }
-        let plan = MajorUpgrade(question)
-        try await watch.write(plan, over: last)
-        try await watch.follow(plan)
+        let plan = MajorUpgrade(request)
+        try await monitor.write(plan, over: last)
+        try await monitor.follow(plan)
     }
 
-    private func callOff(
-        _ plan: MajorUpgrade?, _ watch: UpgradeWatch, _ session: ControlSession
+    private func cancel(
+        _ plan: MajorUpgrade?, _ monitor: UpgradeMonitor, _ session: ControlSession
     ) async throws(ControlError) {
-        guard let plan, plan.isUnderway else { throw .failed("no upgrade is under way") }
+        guard let plan, plan.isInProgress else { throw .failed("no upgrade is under way") }
         if plan.isOpen {
             throw .failed(
                 "PostgreSQL \(plan.version) has taken over, and may have taken writes: there is no way back any more")
         }
-        try await watch.write(plan.at(.cancelled), over: plan)
+        try await monitor.write(plan.advanced(to: .cancelled), over: plan)
         session.terminal.echo("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
     }
 }

@@ -6,8 +6,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-struct UpgradeWatch {
-    let store: any ConfigurationStore
+struct UpgradeMonitor {
+    let dcs: any DCSClient
     let session: ControlSession
 
     /// How long the command waits for a stalled step to recover.
@@ -19,17 +19,17 @@ struct UpgradeWatch {
     private static let leaderTimeout: Duration = .seconds(60)
 
     /// The status to show instead of the plan's text while the cluster has no leader after the commit point.
-    static let leaderless =
+    static let noLeaderMessage =
         "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
 
     func plan() async throws(ControlError) -> MajorUpgrade? {
-        do throws(StoreFailure) { return try await store.readNewest(by: session.deadline()).upgrade } catch {
+        do throws(DCSError) { return try await dcs.readNewest(by: session.deadline()).upgrade } catch {
             throw .failed(error.explanation)
         }
     }
 
     func write(_ plan: MajorUpgrade, over last: MajorUpgrade?) async throws(ControlError) {
-        switch await store.writeUpgrade(plan, over: last, by: session.deadline()) {
+        switch await dcs.writeUpgrade(plan, over: last, by: session.deadline()) {
         case .written: return
         case .conflict: throw .failed("the upgrade has just advanced. Check its state with --continue")
         case .unknown(let failure): throw .failed("could not write the plan to the DCS: \(failure.explanation)")
@@ -44,16 +44,16 @@ struct UpgradeWatch {
         var leaderSeen = session.time.now
         while true {
             // The DCS might be unreachable for a while.
-            if let cluster = try? await store.readNewest(by: session.deadline()) {
+            if let cluster = try? await dcs.readNewest(by: session.deadline()) {
                 guard let plan = cluster.upgrade else { throw .failed("the plan has been removed from the DCS") }
                 if plan.text != printed?.text {
-                    session.terminal.echo("\(LocalTime.clock(session.now))  \(plan.text)")
+                    session.terminal.echo("\(LocalTime.timeOfDay(session.now))  \(plan.text)")
                     printed = (plan.text, session.time.now)
                 }
                 if cluster.leader != nil || !plan.isOpen { leaderSeen = session.time.now }
-                if session.time.now - leaderSeen > Self.leaderTimeout { throw .failed(Self.leaderless) }
+                if session.time.now - leaderSeen > Self.leaderTimeout { throw .failed(Self.noLeaderMessage) }
                 downtime.observe(plan, at: session.time.now)
-                if downtime.isOngoing, !plan.isAway, await acceptsWrites(cluster),
+                if downtime.isOngoing, !plan.blocksWrites, await acceptsWrites(cluster),
                     let text = downtime.end(at: session.time.now)
                 {
                     session.terminal.echo(text)
@@ -63,7 +63,7 @@ struct UpgradeWatch {
                     throw .failed(
                         "the upgrade is stalled. Correct the cause, and it continues (--continue watches again)")
                 }
-                if !plan.isUnderway, !downtime.isOngoing || waited > Self.resumeTimeout {
+                if !plan.isInProgress, !downtime.isOngoing || waited > Self.resumeTimeout {
                     return try finish(plan, hasWrites: !downtime.isOngoing)
                 }
             }
@@ -89,8 +89,8 @@ struct UpgradeWatch {
     private func acceptsWrites(_ cluster: Cluster) async -> Bool {
         guard let leader = cluster.leaderMember, leader.isRunning else { return false }
         switch WriteReport(json: await session.page("writes", of: leader, within: .seconds(6)))?.outcome {
-        case .written, .readOnly, .unasked: return true
-        case .unconfirmed, .refused, .silent, nil: return false
+        case .written, .readOnly, .loginRefused: return true
+        case .unconfirmed, .refused, .timedOut, nil: return false
         }
     }
 }
@@ -101,12 +101,12 @@ struct WriteDowntime {
     /// Whether the shutdown happened before the command started to watch.
     private var hasMissedStart: Bool
 
-    init(_ first: MajorUpgrade) { hasMissedStart = first.isAway }
+    init(_ first: MajorUpgrade) { hasMissedStart = first.blocksWrites }
 
     var isOngoing: Bool { since != nil }
 
     mutating func observe(_ plan: MajorUpgrade, at now: Moment) {
-        if plan.isAway { since = since ?? now }
+        if plan.blocksWrites { since = since ?? now }
     }
 
     /// Ends the downtime and returns the line for the operator, or nil if writes had not stopped.

@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniSupport
 
 /// A response from Consul.
-struct ConsulAnswer: Sendable {
+struct ConsulResponse: Sendable {
     var status: Int
     var body: [UInt8]
     /// The Consul index of the state that was read.
@@ -18,7 +18,7 @@ struct ConsulAnswer: Sendable {
     var text: String { String(decoding: body.prefix(200), as: UTF8.self) }
 }
 
-struct ConsulCall: Sendable {
+struct ConsulRequest: Sendable {
     var method = HTTPRequest.Method.get
     /// The URL-escaped path relative to `/v1/`.
     var path: String
@@ -27,10 +27,10 @@ struct ConsulCall: Sendable {
 }
 
 /// The HTTP client for Consul. It uses a single address, because the Consul agent forwards requests to the servers.
-actor ConsulGateway: StoreGateway {
+actor ConsulGateway: DCSGateway {
     static let name = "consul"
     /// Two attempts, so that one silently broken connection cannot use up the whole timeout.
-    static let tries = [2]
+    static let attemptsPerServer = [2]
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
@@ -46,7 +46,7 @@ actor ConsulGateway: StoreGateway {
     func close() async { await http.shutdown() }
 
     /// Applies a new token, certificates and tags. Returns an error message on failure.
-    func follow(_ new: ConsulSettings) async -> String? {
+    func reload(_ new: ConsulSettings) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         // The endpoint is not reloaded, because another DCS would have different keys.
         let endpoint = settings.endpoint
@@ -55,52 +55,52 @@ actor ConsulGateway: StoreGateway {
         return nil
     }
 
-    func candidates(isAgain: Bool, by deadline: Moment) -> [Endpoint] { [settings.endpoint] }
+    func candidates(isRetry: Bool, by deadline: Moment) -> [Endpoint] { [settings.endpoint] }
 
     // Consul is reached through a single endpoint, so there is no server order to update.
     func prefer(_ server: Endpoint) {}
-    func doubtServers() {}
+    func handleFailedRound() {}
 
     /// Sends a request with retries. The statuses 404 and 409 are returned as responses and not thrown.
     func call(
-        _ call: ConsulCall, isUrgent: Bool = true, by deadline: Moment
-    ) async throws(StoreFailure) -> Answered<ConsulAnswer> {
-        try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
-            try await ask(call, by: end)
+        _ call: ConsulRequest, isUrgent: Bool = true, by deadline: Moment
+    ) async throws(DCSError) -> RetriedResponse<ConsulResponse> {
+        try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
+            try await sendOnce(call, by: end)
         }
     }
 
     /// Sends a request once, without retries.
-    func ask(_ call: ConsulCall, by deadline: Moment) async throws(RequestFailure) -> ConsulAnswer {
-        let answer: HTTPAnswer
+    func sendOnce(_ call: ConsulRequest, by deadline: Moment) async throws(RequestFailure) -> ConsulResponse {
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) { answer = try await http.send(request(call), by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
-        let result = ConsulAnswer(
+        let result = ConsulResponse(
             status: answer.status, body: answer.body, index: answer.header("X-Consul-Index").flatMap { Int64($0) })
-        let told = "consul \(settings.endpoint): status \(answer.status) \(result.text)"
+        let message = "consul \(settings.endpoint): status \(answer.status) \(result.text)"
         switch answer.status {
         case 200, 404, 409: return result
         // The session TTL is too short. The caller parses the minimum TTL from this response.
         case 500 where result.text.contains("Invalid Session TTL"): return result
-        case 401, 403: throw .refused(denial("status \(answer.status) \(result.text)"))
-        case 400, 405, 413: throw .refused(StoreFailure(.protocolViolation, told))
+        case 401, 403: throw .refused(accessDenied("status \(answer.status) \(result.text)"))
+        case 400, 405, 413: throw .refused(DCSError(.protocolViolation, message))
         default:
-            let failure = StoreFailure(.unavailable, told)
-            throw result.text.contains("No cluster leader") ? .notDone(failure) : .unknown(failure)
+            let failure = DCSError(.unavailable, message)
+            throw result.text.contains("No cluster leader") ? .notApplied(failure) : .unknown(failure)
         }
     }
 
-    func denial(_ reason: String) -> StoreFailure {
-        StoreFailure(.denied, "consul \(settings.endpoint): \(reason): check consul.token and what it may do")
+    func accessDenied(_ reason: String) -> DCSError {
+        DCSError(.denied, "consul \(settings.endpoint): \(reason): check consul.token and what it may do")
     }
 
-    private func request(_ call: ConsulCall) -> HTTPRequest {
+    private func request(_ call: ConsulRequest) -> HTTPRequest {
         let query = call.query + (settings.datacenter.map { ["dc=\($0.urlEscaped())"] } ?? [])
         let url =
             "\(settings.usesTLS ? "https" : "http")://\(settings.endpoint)/v1/\(call.path)"
             + (query.isEmpty ? "" : "?" + query.joined(separator: "&"))
-        var headers = [(name: "User-Agent", value: StoreFactory.userAgent)]
+        var headers = [(name: "User-Agent", value: DCSFactory.userAgent)]
         if let token = settings.token { headers.append(("X-Consul-Token", token)) }
         return HTTPRequest(call.method, url, headers: headers, body: call.body.map { Array($0.text().utf8) })
     }

@@ -8,17 +8,17 @@ import PatroniSupport
 /// A Consul key. Its session is the session that holds its lock.
 struct ConsulKey: Sendable, Hashable {
     var path: String
-    var found: FoundKey
+    var entry: ExistingKey
 
     init?(_ json: JSON) {
         guard let path = json["Key"]?.string, let modified = json["ModifyIndex"]?.int else { return nil }
         self.path = path
         let value = json["Value"]?.string.flatMap(Base64.decode) ?? []
-        found = FoundKey(
+        entry = ExistingKey(
             StoredKey(
                 value: String(decoding: value, as: UTF8.self), version: KeyVersion(modified),
                 session: json["Session"]?.string),
-            created: json["CreateIndex"]?.int ?? 0)
+            creationRevision: json["CreateIndex"]?.int ?? 0)
     }
 }
 
@@ -62,7 +62,7 @@ struct ConsulOperation: Sendable {
 }
 
 /// The result of a Consul transaction.
-enum ConsulVerdict: Sendable {
+enum ConsulTransactionResult: Sendable {
     /// The transaction was committed and wrote these keys.
     case done([ConsulKey])
     /// A condition did not hold.
@@ -71,25 +71,25 @@ enum ConsulVerdict: Sendable {
     case denied(String)
     case sessionLost
     /// Another session has locked the key.
-    case isLocked
+    case locked
     /// The keys of a session cannot be locked for a short time after the session ends.
-    case tooEarly
+    case lockDelay
 
-    init(_ answer: ConsulAnswer) {
+    init(_ answer: ConsulResponse) {
         if answer.status == 200 {
             self = .done((answer.json["Results"]?.array ?? []).compactMap { $0["KV"].flatMap(ConsulKey.init) })
             return
         }
         let reasons = (answer.json["Errors"]?.array ?? []).compactMap { $0["What"]?.string }
-        func says(_ text: String) -> Bool { reasons.contains { $0.contains(text) } }
+        func hasError(_ text: String) -> Bool { reasons.contains { $0.contains(text) } }
         if let reason = reasons.first(where: { $0.contains("Permission denied") || $0.contains("ACL not found") }) {
             self = .denied(reason)
             return
         }
         self =
-            says("invalid session")
+            hasError("invalid session")
             ? .sessionLost
-            : says("already held") ? .isLocked : says("lock delay") ? .tooEarly : .refused
+            : hasError("already held") ? .locked : hasError("lock delay") ? .lockDelay : .refused
     }
 }
 

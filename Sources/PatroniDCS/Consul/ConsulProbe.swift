@@ -6,17 +6,17 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-extension StoreProbe {
+extension DCSProbe {
     /// Returns whether the Consul agent leaves its cluster when it is stopped. If it does, its sessions and the leader
     /// key are deleted immediately, while the primary still relies on the lock for up to half of `ttl`. Returns nil if
     /// the DCS is not Consul or the agent does not report the setting.
     package static func leavesWhenStopped(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Bool? {
-        guard case .consul(let settings) = configuration.store else { return nil }
+        guard case .consul(let settings) = configuration.dcs else { return nil }
         guard let gateway = try? ConsulGateway(settings, time: time, logger: .silent) else { return nil }
         let answer = try? await gateway.call(
-            ConsulCall(path: "agent/self"), by: min(deadline, time.now + .seconds(3)))
+            ConsulRequest(path: "agent/self"), by: min(deadline, time.now + .seconds(3)))
         await gateway.close()
         return answer?.json["DebugConfig"]?["LeaveOnTerm"]?.bool
     }

@@ -18,7 +18,7 @@ final class ConsulService: Sendable {
         var validity = Duration.seconds(15)
         /// The service as registered in Consul, or nil if that is unknown.
         var entry: ConsulServiceEntry?
-        var isWorking = false
+        var isReconciling = false
         var isClosed = false
     }
 
@@ -37,38 +37,38 @@ final class ConsulService: Sendable {
         self.logger = logger
     }
 
-    func use(_ validity: Duration) { state.withLock { $0.validity = validity } }
+    func setSessionTTL(_ validity: Duration) { state.withLock { $0.validity = validity } }
 
-    func follow(_ member: String) {
+    func update(_ member: String) {
         state.withLock { $0.member = member }
-        work()
+        startReconciling()
     }
 
     /// Registers the service again after a change of settings, such as a new token.
-    func renew() {
+    func reregister() {
         state.withLock { if $0.entry?.isRegistered == true { $0.entry?.tags = nil } }
-        work()
+        startReconciling()
     }
 
     /// Checks that the service is still registered. The Consul agent can restart without its services, or remove a
     /// service whose check has failed for a long time, and it reports neither. This check therefore runs at every
     /// session renewal.
-    func lookAgain() {
+    func verifyRegistration() {
         let id: String? = state.withLock { state in
-            guard let entry = state.entry, entry.isRegistered, !state.isWorking, !state.isClosed else { return nil }
-            state.isWorking = true
+            guard let entry = state.entry, entry.isRegistered, !state.isReconciling, !state.isClosed else { return nil }
+            state.isReconciling = true
             return entry.id
         }
         guard let id else { return }
         Task {
-            let call = ConsulCall(path: "agent/service/\(id.urlEscaped())")
+            let call = ConsulRequest(path: "agent/service/\(id.urlEscaped())")
             let answer = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
             // A Consul agent that lacks this endpoint also returns 404.
             if let answer, answer.status == 404, answer.text.contains("unknown service") {
                 logger.info("consul: the agent has lost the service \(id), it is registered again")
                 state.withLock { $0.entry = nil }
             }
-            await catchUp()
+            await reconcile()
         }
     }
 
@@ -76,44 +76,44 @@ final class ConsulService: Sendable {
     func close() async {
         state.withLock { $0.isClosed = true }
         let end = time.now + .seconds(1)
-        while state.withLock({ $0.isWorking }), time.now < end {
+        while state.withLock({ $0.isReconciling }), time.now < end {
             await time.sleep(until: time.now + .milliseconds(10))
         }
     }
 
-    private func work() {
-        let isMine = state.withLock { state in
-            defer { state.isWorking = true }
-            return !state.isWorking && !state.isClosed
+    private func startReconciling() {
+        let shouldStart = state.withLock { state in
+            defer { state.isReconciling = true }
+            return !state.isReconciling && !state.isClosed
         }
-        if isMine { Task { await catchUp() } }
+        if shouldStart { Task { await reconcile() } }
     }
 
-    private func catchUp() async {
+    private func reconcile() async {
         var failures = 0
         while true {
             let settings = await gateway.settings
             // The decision is made under the lock, so that no change is missed between the last comparison and the end
             // of the task.
-            let wanted: ConsulServiceEntry? = state.withLock { state in
-                let told = state.member.map { Member(name: member, stored: $0) }
-                let wanted = told.flatMap {
+            let desired: ConsulServiceEntry? = state.withLock { state in
+                let published = state.member.map { Member(name: member, stored: $0) }
+                let desired = published.flatMap {
                     ConsulServiceEntry($0, scope: scope, settings, validity: state.validity, known: state.entry)
                 }
-                if let wanted, wanted != state.entry, !(state.isClosed && failures > 0) { return wanted }
-                state.isWorking = false
+                if let desired, desired != state.entry, !(state.isClosed && failures > 0) { return desired }
+                state.isReconciling = false
                 return nil
             }
-            guard let wanted else { return }
-            do throws(StoreFailure) {
-                let answer = try await gateway.call(wanted.call, isUrgent: false, by: time.now + .seconds(10))
-                guard answer.status == 200 || !wanted.isRegistered else {
-                    throw StoreFailure(.protocolViolation, "status \(answer.status) \(answer.text)")
+            guard let desired else { return }
+            do throws(DCSError) {
+                let answer = try await gateway.call(desired.request, isUrgent: false, by: time.now + .seconds(10))
+                guard answer.status == 200 || !desired.isRegistered else {
+                    throw DCSError(.protocolViolation, "status \(answer.status) \(answer.text)")
                 }
-                state.withLock { $0.entry = wanted }
+                state.withLock { $0.entry = desired }
                 failures = 0
             } catch {
-                if failures == 0 { logger.warning("consul: the service \(wanted.id) can't be registered: \(error)") }
+                if failures == 0 { logger.warning("consul: the service \(desired.id) can't be registered: \(error)") }
                 failures += 1
                 await time.sleep(until: time.now + .seconds(5))
             }
@@ -172,9 +172,9 @@ struct ConsulServiceEntry: Sendable, Hashable {
         return String(name.prefix(230))
     }
 
-    var call: ConsulCall {
+    var request: ConsulRequest {
         guard isRegistered else {
-            return ConsulCall(method: .put, path: "agent/service/deregister/\(id.urlEscaped())")
+            return ConsulRequest(method: .put, path: "agent/service/deregister/\(id.urlEscaped())")
         }
         var body: JSONObject = [
             "ID": .string(id), "Name": .string(name), "EnableTagOverride": true,
@@ -182,6 +182,6 @@ struct ConsulServiceEntry: Sendable, Hashable {
         ]
         body["Address"] = endpoint.map { .string($0.host) }
         body["Port"] = endpoint.map { .int(Int64($0.port)) }
-        return ConsulCall(method: .put, path: "agent/service/register", body: .object(body))
+        return ConsulRequest(method: .put, path: "agent/service/register", body: .object(body))
     }
 }

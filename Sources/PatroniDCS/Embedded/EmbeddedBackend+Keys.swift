@@ -10,11 +10,11 @@ import PatroniSupport
 
 extension EmbeddedBackend {
     /// Returns the connection. It is opened if there is none or if its file was replaced.
-    func database(_ deadline: Moment) throws(StoreFailure) -> SQLiteConnection {
-        if let connection, !connection.isStillThere {
+    func database(_ deadline: Moment) throws(DCSError) -> SQLiteConnection {
+        if let connection, !connection.isStillAtPath {
             logger.warning("embedded store \(path): the file was removed or replaced, opening it again")
             self.connection = nil
-            session.lost()
+            session.markLost()
         }
         let wait = deadline - time.now
         if connection == nil {
@@ -22,7 +22,7 @@ extension EmbeddedBackend {
             lastDataVersion = -1
         }
         guard let database = connection?.connection else {
-            throw StoreFailure(.unreachable, "embedded store \(path) is closed")
+            throw DCSError(.unreachable, "embedded store \(path) is closed")
         }
         database.setBusyTimeout(wait)
         return database
@@ -32,7 +32,7 @@ extension EmbeddedBackend {
     /// deadline.
     func transaction<Value>(
         _ deadline: Moment, _ work: (SQLiteConnection) throws(SQLiteError) -> Value
-    ) throws(StoreFailure) -> Value {
+    ) throws(DCSError) -> Value {
         let database = try database(deadline)
         let session = self.session
         do throws(SQLiteError) {
@@ -49,43 +49,43 @@ extension EmbeddedBackend {
             if database.isInTransaction { try? database.execute("ROLLBACK") }
             // A session created in a failed transaction does not exist, and its ID will be assigned to another member.
             self.session = session
-            if error.spoilsConnection { connection = nil }
+            if error.invalidatesConnection { connection = nil }
             throw error.failure(path: path)
         }
     }
 
-    func readAllNow(_ deadline: Moment) throws(StoreFailure) -> [String: StoredKey] {
+    func readAllNow(_ deadline: Moment) throws(DCSError) -> [String: StoredKey] {
         let database = try database(deadline)
         startWatching()
         // Later states are compared with this baseline. It is taken before the read, so that no change is missed.
-        if lastSeen == nil { publishChanges(database) }
+        if previousKeys == nil { publishChanges(database) }
         do throws(SQLiteError) {
-            if try expiredSessions(database) == 0 { return try livingKeys(database) }
+            if try expiredSessionCount(database) == 0 { return try unexpiredKeys(database) }
         } catch {
-            if error.spoilsConnection { connection = nil }
+            if error.invalidatesConnection { connection = nil }
             throw error.failure(path: path)
         }
-        return try transaction(deadline) { db throws(SQLiteError) in try livingKeys(db) }
+        return try transaction(deadline) { db throws(SQLiteError) in try unexpiredKeys(db) }
     }
 
     // MARK: Operations within a transaction
 
-    func livingKeys(_ database: SQLiteConnection) throws(SQLiteError) -> [String: StoredKey] {
+    func unexpiredKeys(_ database: SQLiteConnection) throws(SQLiteError) -> [String: StoredKey] {
         let rows = try database.query(
             """
             SELECT path, value, version, session FROM keys
             WHERE path >= ? AND path < ? AND (session IS NULL
                 OR session IN (SELECT id FROM sessions WHERE boot = ? AND expires > ?))
-            """, .text(cluster.prefix), .text(cluster.end), .text(boot), .int(time.now.nanoseconds),
+            """, .text(cluster.prefix), .text(cluster.rangeEnd), .text(bootID), .int(time.now.nanoseconds),
             read: { (path: $0.text(0), key: Self.storedKey($0)) })
         var keys: [String: StoredKey] = [:]
         for (path, key) in rows { if let name = cluster.relative(path) { keys[name] = key } }
         return keys
     }
 
-    func current(_ key: String, _ database: SQLiteConnection) throws(SQLiteError) -> StoredKey? {
+    func readKey(_ key: String, _ database: SQLiteConnection) throws(SQLiteError) -> StoredKey? {
         try database.query(
-            "SELECT path, value, version, session FROM keys WHERE path = ?", .text(cluster.full(key)),
+            "SELECT path, value, version, session FROM keys WHERE path = ?", .text(cluster.absolute(key)),
             read: Self.storedKey
         ).first
     }
@@ -94,43 +94,43 @@ extension EmbeddedBackend {
         _ condition: WriteCondition, _ key: String, _ database: SQLiteConnection
     ) throws(SQLiteError) -> Bool {
         if condition == .always { return true }
-        return condition.holds(for: try current(key, database))
+        return condition.holds(for: try readKey(key, database))
     }
 
-    func store(
+    func writeKey(
         _ key: String, _ value: String, _ session: Int64?, _ database: SQLiteConnection
     ) throws(SQLiteError) -> KeyVersion {
         try database.execute("UPDATE revision SET number = number + 1")
         let revision = try database.query("SELECT number FROM revision") { $0.int(0) }.first ?? 0
         try database.execute(
             "INSERT OR REPLACE INTO keys (path, value, version, session) VALUES (?, ?, ?, ?)",
-            .text(cluster.full(key)), .text(value), .int(revision), session.map(SQLiteValue.int) ?? .null)
+            .text(cluster.absolute(key)), .text(value), .int(revision), session.map(SQLiteValue.int) ?? .null)
         return KeyVersion(revision)
     }
 
     func remove(_ key: String, _ database: SQLiteConnection) throws(SQLiteError) {
-        try database.execute("DELETE FROM keys WHERE path = ?", .text(cluster.full(key)))
+        try database.execute("DELETE FROM keys WHERE path = ?", .text(cluster.absolute(key)))
     }
 
     /// Returns this member's session. It is renewed if `isForced` is true or renewal is due, and re-created if it has
     /// expired.
-    func livingSession(_ database: SQLiteConnection, isForced: Bool) throws(SQLiteError) -> Int64 {
+    func ensureSession(_ database: SQLiteConnection, isForced: Bool) throws(SQLiteError) -> Int64 {
         let (now, ttl) = (time.now, session.timings.ttl)
-        let step = session.next(isForced: isForced, at: now)
+        let step = session.nextStep(isForced: isForced, at: now)
         switch step {
         case .use(let id), .renew(let id):
             guard try isAlive(id, database) else { break }
             if case .use = step { return id }
             try database.execute(
                 "UPDATE sessions SET expires = ? WHERE id = ?", .int((now + ttl).nanoseconds), .int(id))
-            session.renewed(id, sent: now, validity: ttl)
+            session.recordRenewal(id, sent: now, validity: ttl)
             return id
-        case .make: break
+        case .create: break
         }
         try database.execute(
-            "INSERT INTO sessions (boot, expires, owner) VALUES (?, ?, ?)", .text(boot),
+            "INSERT INTO sessions (boot, expires, owner) VALUES (?, ?, ?)", .text(bootID),
             .int((now + ttl).nanoseconds), .text(owner))
-        session.made(database.lastInsertedRow, ttl: ttl, sent: now, validity: ttl)
+        session.recordCreation(database.lastInsertedRow, ttl: ttl, sent: now, validity: ttl)
         return database.lastInsertedRow
     }
 
@@ -140,17 +140,17 @@ extension EmbeddedBackend {
         ).isEmpty
     }
 
-    private func expiredSessions(_ database: SQLiteConnection) throws(SQLiteError) -> Int64 {
+    private func expiredSessionCount(_ database: SQLiteConnection) throws(SQLiteError) -> Int64 {
         try database.query(
-            "SELECT count(*) FROM sessions WHERE boot <> ? OR expires <= ?", .text(boot), .int(time.now.nanoseconds),
+            "SELECT count(*) FROM sessions WHERE boot <> ? OR expires <= ?", .text(bootID), .int(time.now.nanoseconds),
             read: { $0.int(0) }
         ).first ?? 0
     }
 
     private func removeExpired(_ database: SQLiteConnection) throws(SQLiteError) {
-        guard try expiredSessions(database) > 0 else { return }
+        guard try expiredSessionCount(database) > 0 else { return }
         try database.execute(
-            "DELETE FROM sessions WHERE boot <> ? OR expires <= ?", .text(boot), .int(time.now.nanoseconds))
+            "DELETE FROM sessions WHERE boot <> ? OR expires <= ?", .text(bootID), .int(time.now.nanoseconds))
         try database.execute(
             "DELETE FROM keys WHERE session IS NOT NULL AND session NOT IN (SELECT id FROM sessions)")
     }

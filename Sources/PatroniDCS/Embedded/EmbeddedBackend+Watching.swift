@@ -10,22 +10,22 @@ extension EmbeddedBackend {
     private static var interval: Duration { .milliseconds(50) }
 
     func startWatching() {
-        if watcher != nil || isControl { return }
+        if watcher != nil || isControlClient { return }
         let time = time
         watcher = Task { [weak self] in
             while !Task.isCancelled {
                 await time.sleep(until: time.now + Self.interval)
                 guard let self else { return }
-                await self.look()
+                await self.poll()
             }
         }
     }
 
     /// Checks for changes. SQLite's data_version changes when another connection commits. A session expiry does not
     /// change it until some process writes.
-    private func look() {
+    private func poll() {
         // Without a connection there is nothing to check. The next request opens one and reports any error.
-        guard !Task.isCancelled, let connection, connection.isStillThere else { return }
+        guard !Task.isCancelled, let connection, connection.isStillAtPath else { return }
         let database = connection.connection
         let deadline = time.now + Self.interval
         if let nextExpiry, nextExpiry <= time.now {
@@ -42,16 +42,16 @@ extension EmbeddedBackend {
     /// Reports the differences between the keys and their previous state. It also runs after this process commits, so
     /// that all changes come from one place.
     func publishChanges(_ database: SQLiteConnection) {
-        if isControl || watcher == nil { return }
+        if isControlClient || watcher == nil { return }
         guard let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first,
-            let keys = try? livingKeys(database)
+            let keys = try? unexpiredKeys(database)
         else { return }
         lastDataVersion = version
         let expiry = try? database.query(
-            "SELECT min(expires) FROM sessions WHERE boot = ?", .text(boot), read: { $0.isNull(0) ? nil : $0.int(0) })
+            "SELECT min(expires) FROM sessions WHERE boot = ?", .text(bootID), read: { $0.isNull(0) ? nil : $0.int(0) })
         nextExpiry = expiry?.first.flatMap { $0 }.map(Moment.init(nanoseconds:))
-        defer { lastSeen = keys }
-        guard let lastSeen else { return }
-        for change in StoreChange.between(lastSeen, keys) { news.yield(change) }
+        defer { previousKeys = keys }
+        guard let previousKeys else { return }
+        for change in DCSChange.between(previousKeys, keys) { changeContinuation.yield(change) }
     }
 }

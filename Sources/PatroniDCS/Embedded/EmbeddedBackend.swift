@@ -12,8 +12,8 @@ import SystemPackage
 /// Keeps keys and sessions in a file. All blocking work runs on this actor's dedicated thread.
 actor EmbeddedBackend: KeyBackend {
     nonisolated let kind = "embedded"
-    nonisolated let abilities: StoreAbilities = .transactions
-    nonisolated let changes: AsyncStream<StoreChange>
+    nonisolated let abilities: DCSCapabilities = .transactions
+    nonisolated let changes: AsyncStream<DCSChange>
     nonisolated let time: any TimeSource
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -21,61 +21,61 @@ actor EmbeddedBackend: KeyBackend {
     let path: FilePath
     let cluster: ClusterPath
     let owner: String
-    let isControl: Bool
+    let isControlClient: Bool
     let logger: Logger
-    let news: AsyncStream<StoreChange>.Continuation
-    var session = KeySession<Int64>(StoreTimings())
+    let changeContinuation: AsyncStream<DCSChange>.Continuation
+    var session = KeySession<Int64>(DCSTimings())
     var connection: EmbeddedFile?
     /// Identifies the current boot. Expiry times from earlier boots are meaningless.
-    let boot: String
+    let bootID: String
     /// The keys at the last comparison.
-    var lastSeen: [String: StoredKey]?
+    var previousKeys: [String: StoredKey]?
     var lastDataVersion: Int64 = -1
     var nextExpiry: Moment?
     var watcher: Task<Void, Never>?
 
-    init(path: FilePath, cluster: ClusterPath, owner: String, isControl: Bool, time: any TimeSource, logger: Logger) {
+    init(path: FilePath, cluster: ClusterPath, owner: String, isControlClient: Bool, time: any TimeSource, logger: Logger) {
         self.path = path
         self.cluster = cluster
         // The owner is unique per process, so that a session is never mistaken for that of another process.
         self.owner = "\(owner)/\(getpid())/\(time.now.nanoseconds)"
-        self.isControl = isControl
+        self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
-        boot = (try? FileReading.text("/proc/sys/kernel/random/boot_id")) ?? "unknown"
+        bootID = (try? FileReading.text("/proc/sys/kernel/random/boot_id")) ?? "unknown"
         // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
-        (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
+        (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
-    deinit { news.finish() }
+    deinit { changeContinuation.finish() }
 
     // MARK: Reading and writing
 
     /// Reads the file on every call, so the result is always current.
     nonisolated func readAll(
         isNewest: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> [String: StoredKey] {
-        try await onTime(deadline) { me throws(StoreFailure) in try me.readAllNow(deadline) }
+    ) async throws(DCSError) -> [String: StoredKey] {
+        try await runWithDeadline(deadline) { me throws(DCSError) in try me.readAllNow(deadline) }
     }
 
-    nonisolated func session(by deadline: Moment) async throws(StoreFailure) -> String {
-        try await transacting(deadline) { me, db throws(SQLiteError) in
-            String(try me.livingSession(db, isForced: false))
+    nonisolated func session(by deadline: Moment) async throws(DCSError) -> String {
+        try await runTransaction(deadline) { me, db throws(SQLiteError) in
+            String(try me.ensureSession(db, isForced: false))
         }
     }
 
     nonisolated func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
-        await writing(deadline) { me, db throws(SQLiteError) in
+        await performWrite(deadline) { me, db throws(SQLiteError) in
             guard try me.holds(condition, key, db) else { return .conflict }
-            let session = underSession ? try me.livingSession(db, isForced: false) : nil
-            return .written(try me.store(key, value, session, db))
+            let session = underSession ? try me.ensureSession(db, isForced: false) : nil
+            return .written(try me.writeKey(key, value, session, db))
         }
     }
 
     nonisolated func delete(_ key: String, by deadline: Moment) async -> WriteOutcome {
-        await writing(deadline) { me, db throws(SQLiteError) in
+        await performWrite(deadline) { me, db throws(SQLiteError) in
             try me.remove(key, db)
             return .written(nil)
         }
@@ -86,34 +86,34 @@ actor EmbeddedBackend: KeyBackend {
     }
 
     nonisolated func deleteAll(by deadline: Moment) async -> WriteOutcome {
-        await writing(deadline) { me, db throws(SQLiteError) in
+        await performWrite(deadline) { me, db throws(SQLiteError) in
             try db.execute(
-                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.cluster.prefix), .text(me.cluster.end))
+                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.cluster.prefix), .text(me.cluster.rangeEnd))
             return .written(nil)
         }
     }
 
     // MARK: Leader key
 
-    nonisolated func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
-        await leading(name, .race, by: deadline)
+    nonisolated func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
+        await claimLeaderKey(name, .race, by: deadline)
     }
 
-    nonisolated func renewLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
-        await leading(name, .renewal, by: deadline)
+    nonisolated func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
+        await claimLeaderKey(name, .renewal, by: deadline)
     }
 
     /// Acquires or renews the leader lock. The only difference is that a leader race takes a free lock and a renewal
     /// does not.
-    private nonisolated func leading(
+    private nonisolated func claimLeaderKey(
         _ name: String, _ claim: LeaderClaim, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
-        await claiming(deadline) { me, db throws(SQLiteError) in
-            let holder = try me.current(ClusterKey.leader, db)
+    ) async -> LeaderLockResponse {
+        await performClaim(deadline) { me, db throws(SQLiteError) in
+            let holder = try me.readKey(ClusterKey.leader, db)
             if let holder, holder.value != name, !holder.value.isEmpty { return .lostTo(MemberName(holder.value)) }
             if claim == .renewal, holder?.value.isEmpty != false { return .lostTo(nil) }
-            let session = try me.livingSession(db, isForced: true)
-            if holder?.session != String(session) { _ = try me.store(ClusterKey.leader, name, session, db) }
+            let session = try me.ensureSession(db, isForced: true)
+            if holder?.session != String(session) { _ = try me.writeKey(ClusterKey.leader, name, session, db) }
             return .held(for: me.session.validity)
         }
     }
@@ -121,12 +121,12 @@ actor EmbeddedBackend: KeyBackend {
     nonisolated func takeOver(
         _ name: String, from _: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
         by deadline: Moment
-    ) async -> LeaderKeyAnswer {
-        await claiming(deadline) { me, db throws(SQLiteError) in
+    ) async -> LeaderLockResponse {
+        await performClaim(deadline) { me, db throws(SQLiteError) in
             guard try me.holds(.version(version), key, db) else { return .lostTo(nil) }
-            let session = try me.livingSession(db, isForced: true)
-            _ = try me.store(ClusterKey.leader, name, session, db)
-            _ = try me.store(key, value, nil, db)
+            let session = try me.ensureSession(db, isForced: true)
+            _ = try me.writeKey(ClusterKey.leader, name, session, db)
+            _ = try me.writeKey(key, value, nil, db)
             return .held(for: me.session.validity)
         }
     }
@@ -134,10 +134,10 @@ actor EmbeddedBackend: KeyBackend {
     nonisolated func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome {
-        await writing(deadline) { me, db throws(SQLiteError) in
-            guard let holder = try me.current(ClusterKey.leader, db) else { return .written(nil) }
+        await performWrite(deadline) { me, db throws(SQLiteError) in
+            guard let holder = try me.readKey(ClusterKey.leader, db) else { return .written(nil) }
             guard holder.value == name else { return .conflict }
-            for (key, value) in keys { _ = try me.store(key, value, nil, db) }
+            for (key, value) in keys { _ = try me.writeKey(key, value, nil, db) }
             try me.remove(ClusterKey.leader, db)
             return .written(nil)
         }
@@ -145,56 +145,56 @@ actor EmbeddedBackend: KeyBackend {
 
     // MARK: Lifecycle
 
-    func use(_ timings: StoreTimings) { session.use(timings, keepsSession: true) }
+    func use(_ timings: DCSTimings) { session.use(timings, keepsSession: true) }
 
     func close() {
         watcher?.cancel()
         watcher = nil
         connection = nil
-        news.finish()
+        changeContinuation.finish()
     }
 
     // MARK: Running on the dedicated thread with a deadline
 
     /// Runs `work` on the dedicated thread. The call returns by the deadline even if the disk hangs.
-    private nonisolated func onTime<Value: Sendable>(
-        _ deadline: Moment, _ work: @escaping @Sendable (isolated EmbeddedBackend) throws(StoreFailure) -> Value
-    ) async throws(StoreFailure) -> Value {
-        let result = await abandoning(by: deadline, time: time) { await self.run(deadline, work) }
+    private nonisolated func runWithDeadline<Value: Sendable>(
+        _ deadline: Moment, _ work: @escaping @Sendable (isolated EmbeddedBackend) throws(DCSError) -> Value
+    ) async throws(DCSError) -> Value {
+        let result = await withDeadline(deadline, time: time) { await self.run(deadline, work) }
         guard let result else {
-            throw StoreFailure(.unreachable, "embedded store \(path): no answer in time, its disk may hang")
+            throw DCSError(.unreachable, "embedded store \(path): no answer in time, its disk may hang")
         }
         return try result.get()
     }
 
     private func run<Value>(
-        _ deadline: Moment, _ work: (isolated EmbeddedBackend) throws(StoreFailure) -> Value
-    ) -> Result<Value, StoreFailure> {
+        _ deadline: Moment, _ work: (isolated EmbeddedBackend) throws(DCSError) -> Value
+    ) -> Result<Value, DCSError> {
         // Work that was queued past its deadline must not run, because its caller has already received a failure.
         guard time.now < deadline else {
-            return .failure(StoreFailure(.unavailable, "embedded store \(path): no time left"))
+            return .failure(DCSError(.unavailable, "embedded store \(path): no time left"))
         }
-        do throws(StoreFailure) { return .success(try work(self)) } catch { return .failure(error) }
+        do throws(DCSError) { return .success(try work(self)) } catch { return .failure(error) }
     }
 
     private typealias Work<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
 
     /// Runs `work` in one transaction on the dedicated thread.
-    private nonisolated func transacting<Value: Sendable>(
+    private nonisolated func runTransaction<Value: Sendable>(
         _ deadline: Moment, _ work: @escaping Work<Value>
-    ) async throws(StoreFailure) -> Value {
-        try await onTime(deadline) { me throws(StoreFailure) in
+    ) async throws(DCSError) -> Value {
+        try await runWithDeadline(deadline) { me throws(DCSError) in
             try me.transaction(deadline) { db throws(SQLiteError) in try work(me, db) }
         }
     }
 
-    private nonisolated func writing(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async -> WriteOutcome {
-        do throws(StoreFailure) { return try await transacting(deadline, work) } catch { return .unknown(error) }
+    private nonisolated func performWrite(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async -> WriteOutcome {
+        do throws(DCSError) { return try await runTransaction(deadline, work) } catch { return .unknown(error) }
     }
 
-    private nonisolated func claiming(
-        _ deadline: Moment, _ work: @escaping Work<LeaderKeyAnswer>
-    ) async -> LeaderKeyAnswer {
-        do throws(StoreFailure) { return try await transacting(deadline, work) } catch { return .unknown(error) }
+    private nonisolated func performClaim(
+        _ deadline: Moment, _ work: @escaping Work<LeaderLockResponse>
+    ) async -> LeaderLockResponse {
+        do throws(DCSError) { return try await runTransaction(deadline, work) } catch { return .unknown(error) }
     }
 }

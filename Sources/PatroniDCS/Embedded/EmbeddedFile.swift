@@ -28,10 +28,10 @@ struct EmbeddedFile {
 
     /// Opens the file. A missing file is created, readable only by its owner. `wait` limits how long to wait for other
     /// processes.
-    init(path: FilePath, wait: Duration) throws(StoreFailure) {
+    init(path: FilePath, wait: Duration) throws(DCSError) {
         if let problem = Self.create(path) {
-            let kind: StoreFailure.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
-            throw StoreFailure(
+            let kind: DCSError.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
+            throw DCSError(
                 kind, "embedded store \(path) can't be opened: \(problem); its directory must exist and be writable")
         }
         do throws(SQLiteError) {
@@ -42,7 +42,7 @@ struct EmbeddedFile {
             throw error.failure(path: path)
         }
         guard let identity = Identity(path) else {
-            throw StoreFailure(.unreachable, "embedded store \(path) vanished while it was opened")
+            throw DCSError(.unreachable, "embedded store \(path) vanished while it was opened")
         }
         self.path = path
         self.identity = identity
@@ -66,7 +66,7 @@ struct EmbeddedFile {
     }
 
     /// False if the file was removed or replaced. Other members would then not see this process's writes.
-    var isStillThere: Bool { Identity(path) == identity }
+    var isStillAtPath: Bool { Identity(path) == identity }
 
     private static let formatVersion: Int64 = 1
 
@@ -79,7 +79,7 @@ struct EmbeddedFile {
                 attempts -= 1
                 guard error.code == SQLITE_BUSY, attempts > 0 else { throw error }
                 try? connection.execute("ROLLBACK")
-                OwnThread.pause(.milliseconds(10))
+                DedicatedThread.pause(.milliseconds(10))
             }
         }
     }

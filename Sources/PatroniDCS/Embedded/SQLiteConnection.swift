@@ -12,12 +12,12 @@ struct SQLiteError: Error, Sendable {
     var message: String
 
     /// Whether the connection is unusable after this error.
-    var spoilsConnection: Bool {
+    var invalidatesConnection: Bool {
         [SQLITE_IOERR, SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_CANTOPEN, SQLITE_READONLY].contains(code)
     }
 
-    func failure(path: FilePath) -> StoreFailure {
-        let (kind, advice): (StoreFailure.Kind, String) =
+    func failure(path: FilePath) -> DCSError {
+        let (kind, advice): (DCSError.Kind, String) =
             switch code {
             case SQLITE_BUSY, SQLITE_LOCKED: (.unavailable, "another process holds its lock")
             case SQLITE_FULL: (.unavailable, "no space is left on its disk")
@@ -28,7 +28,7 @@ struct SQLiteError: Error, Sendable {
             case SQLITE_IOERR: (.unavailable, "reading or writing it failed")
             default: (.protocolViolation, "unexpected answer")
             }
-        return StoreFailure(kind, "embedded store \(path): \(advice) (\(message))")
+        return DCSError(kind, "embedded store \(path): \(advice) (\(message))")
     }
 }
 

@@ -7,18 +7,18 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-struct Etcd2Answer: Sendable {
+struct Etcd2Response: Sendable {
     var json: JSON
     /// The etcd index at the time of the response.
     var index: Int64
 
     /// The etcd error code: 100 for a missing key, 101 and 105 for a failed condition, and 401 if the requested history
     /// is no longer available.
-    var code: Int? { json["errorCode"]?.int.map { Int($0) } }
-    var isMissing: Bool { code == 100 }
+    var errorCode: Int? { json["errorCode"]?.int.map { Int($0) } }
+    var isMissing: Bool { errorCode == 100 }
 }
 
-struct Etcd2Call: Sendable {
+struct Etcd2Request: Sendable {
     var method = HTTPRequest.Method.get
     /// The URL-escaped path relative to `/v2/`.
     var path: String
@@ -45,7 +45,7 @@ actor Etcd2Gateway: EtcdClient {
     func close() async { await http.shutdown() }
 
     /// Applies new credentials and certificates. Returns an error message on failure.
-    func follow(_ new: Etcd3Settings) async -> String? {
+    func reload(_ new: Etcd3Settings) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
         settings.credentials = new.credentials
@@ -53,53 +53,53 @@ actor Etcd2Gateway: EtcdClient {
     }
 
     func call(
-        _ call: Etcd2Call, isUrgent: Bool = true, by deadline: Moment
-    ) async throws(StoreFailure) -> Answered<Etcd2Answer> {
-        let answer = try await repeating(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
-            try await ask(call, at: host, by: end)
+        _ call: Etcd2Request, isUrgent: Bool = true, by deadline: Moment
+    ) async throws(DCSError) -> RetriedResponse<Etcd2Response> {
+        let answer = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
+            try await sendOnce(call, at: host, by: end)
         }
-        learnMembers()
+        refreshMembersIfDue()
         return answer
     }
 
     func members(by deadline: Moment) async -> JSON? {
-        try? await ask(Etcd2Call(path: "members"), at: hosts.current, by: deadline).json["members"]
+        try? await sendOnce(Etcd2Request(path: "members"), at: hosts.current, by: deadline).json["members"]
     }
 
     /// Sends a request once, to the server `offset` positions after the current one.
-    func ask(_ call: Etcd2Call, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Answer {
-        try await ask(call, at: hosts.behind(offset), by: deadline)
+    func sendOnce(_ call: Etcd2Request, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Response {
+        try await sendOnce(call, at: hosts.host(atOffset: offset), by: deadline)
     }
 
-    private func ask(_ call: Etcd2Call, at host: String, by deadline: Moment) async throws(RequestFailure)
-        -> Etcd2Answer
+    private func sendOnce(_ call: Etcd2Request, at host: String, by deadline: Moment) async throws(RequestFailure)
+        -> Etcd2Response
     {
-        let answer: HTTPAnswer
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) { answer = try await http.send(request(call, host), by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
         let json = answer.json ?? .null
         let index = answer.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
-        let result = Etcd2Answer(json: json, index: index)
-        let told = "etcd \(host): status \(answer.status) \(answer.text.prefix(100).split(separator: "\n").first ?? "")"
-        switch (answer.status, result.code) {
+        let result = Etcd2Response(json: json, index: index)
+        let message = "etcd \(host): status \(answer.status) \(answer.text.prefix(100).split(separator: "\n").first ?? "")"
+        switch (answer.status, result.errorCode) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
         case (401, _), (_, 110?):
-            throw .refused(StoreFailure(.denied, "\(told): check etcd.username and etcd.password"))
+            throw .refused(DCSError(.denied, "\(message): check etcd.username and etcd.password"))
         case (404, nil):
             throw .refused(
-                StoreFailure(
+                DCSError(
                     .denied, "etcd \(host): it doesn't serve its old API v2 (--enable-v2): use the section etcd3"))
         // The etcd servers are electing a leader, or were doing so during the request.
-        case (_, 300?), (_, 301?), (500..., _): throw .unknown(StoreFailure(.unavailable, told))
-        default: throw .refused(StoreFailure(.protocolViolation, told))
+        case (_, 300?), (_, 301?), (500..., _): throw .unknown(DCSError(.unavailable, message))
+        default: throw .refused(DCSError(.protocolViolation, message))
         }
     }
 
-    private func request(_ call: Etcd2Call, _ host: String) -> HTTPRequest {
+    private func request(_ call: Etcd2Request, _ host: String) -> HTTPRequest {
         let fields = call.fields.map { "\($0.name)=\($0.value.urlEscaped())" }.joined(separator: "&")
         var request = HTTPRequest(
-            call.method, "\(host)/v2/\(call.path)", headers: [("User-Agent", StoreFactory.userAgent)])
+            call.method, "\(host)/v2/\(call.path)", headers: [("User-Agent", DCSFactory.userAgent)])
         if let login = settings.credentials { request.authorize(username: login.username, password: login.password) }
         if call.method == .put {
             request.headers.append(("Content-Type", "application/x-www-form-urlencoded"))

@@ -15,10 +15,10 @@ import Synchronization
 /// related keys are written sequentially.
 final class Etcd2Server: KeyServer {
     let kind = "etcd"
-    let provesCopies = false
+    let supportsCacheValidation = false
     /// Constant, because this backend does not track the leader of its servers.
     let term = 0
-    let abilities: StoreAbilities = []
+    let abilities: DCSCapabilities = []
     let gateway: Etcd2Gateway
     private let path: ClusterPath
     private let time: any TimeSource
@@ -41,7 +41,7 @@ final class Etcd2Server: KeyServer {
     private let state = Mutex(Session())
     private var session: Session { state.withLock { $0 } }
     /// The timeout of a watch request. It is limited because proxies and firewalls drop idle connections.
-    private static let patience: Duration = .seconds(60)
+    private static let watchTimeout: Duration = .seconds(60)
 
     init(_ gateway: Etcd2Gateway, path: ClusterPath, time: any TimeSource) {
         self.gateway = gateway
@@ -53,14 +53,14 @@ final class Etcd2Server: KeyServer {
 
     /// Returns the request path of a key, as in `/v2/keys/service/demo/leader`. The empty key selects the cluster
     /// directory.
-    private func address(_ key: String) -> String {
-        let full = path.full(key)
+    private func requestPath(_ key: String) -> String {
+        let full = path.absolute(key)
         return "keys" + (full.hasSuffix("/") ? String(full.dropLast()) : full).urlEscaped()
     }
 
     // MARK: Sessions
 
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         let validity = Duration.seconds(max(1, ttl.wholeSeconds))
         return SessionGrant(id: state.withLock { $0.begin(validity) }, validity: validity, revision: nil)
     }
@@ -69,7 +69,7 @@ final class Etcd2Server: KeyServer {
     /// trigger watches.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant? {
+    ) async throws(DCSError) -> SessionGrant? {
         let current = session
         guard current.id == id else { return nil }
         for (key, value) in current.keys.sorted(by: { $0.key < $1.key }) {
@@ -80,10 +80,10 @@ final class Etcd2Server: KeyServer {
             // might be changing concurrently.
             if key == ClusterKey.leader { fields.append(("prevValue", value)) }
             let answer = try await gateway.call(
-                Etcd2Call(method: .put, path: address(key), fields: fields), isUrgent: isUrgent, by: deadline)
+                Etcd2Request(method: .put, path: requestPath(key), fields: fields), isUrgent: isUrgent, by: deadline)
             let isAlive = state.withLock { session in
                 // An error is ignored if a concurrent call in this process has released or rewritten the key.
-                guard session.id == id, session.keys[key] == value, answer.code != nil else { return session.id == id }
+                guard session.id == id, session.keys[key] == value, answer.errorCode != nil else { return session.id == id }
                 session.id = nil
                 return false
             }
@@ -95,27 +95,27 @@ final class Etcd2Server: KeyServer {
 
     // MARK: Reading
 
-    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
+    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
         var fields = [(name: "recursive", value: "true")]
         if isNewest { fields.append(("quorum", "true")) }
         let answer = try await gateway.call(
-            Etcd2Call(path: address(""), fields: fields), isUrgent: isUrgent, by: deadline)
+            Etcd2Request(path: requestPath(""), fields: fields), isUrgent: isUrgent, by: deadline)
         var keys: [String: StoredKey] = [:]
-        var folders = answer.isMissing ? [] : [answer.json["node"]].compactMap(\.self)
-        while let node = folders.popLast() {
+        var directories = answer.isMissing ? [] : [answer.json["node"]].compactMap(\.self)
+        while let node = directories.popLast() {
             if node["dir"]?.bool == true {
-                folders += node["nodes"]?.array ?? []
-            } else if let (key, found) = key(node) {
+                directories += node["nodes"]?.array ?? []
+            } else if let (key, found) = parseKey(node) {
                 keys[key] = found.stored
             }
         }
-        return KeyReading(keys: keys, revision: answer.index)
+        return KeySnapshot(keys: keys, revision: answer.index)
     }
 
     /// Parses a key. A key with a TTL is treated as attached to this client's session if it has the value that this
     /// client wrote. Its version is its creation index, because every renewal changes the modified index without
     /// changing the value.
-    private func key(_ node: JSON) -> (key: String, found: FoundKey)? {
+    private func parseKey(_ node: JSON) -> (key: String, found: ExistingKey)? {
         guard let name = node["key"]?.string.flatMap(path.relative), let modified = node["modifiedIndex"]?.int else {
             return nil
         }
@@ -123,12 +123,12 @@ final class Etcd2Server: KeyServer {
         let created = node["createdIndex"]?.int ?? modified
         let session = session
         guard node["ttl"] != nil else {
-            return (name, FoundKey(StoredKey(value: value, version: KeyVersion(modified)), created: created))
+            return (name, ExistingKey(StoredKey(value: value, version: KeyVersion(modified)), creationRevision: created))
         }
         let owner = session.keys[name] == value ? session.id : "another"
         return (
             name,
-            FoundKey(StoredKey(value: value, version: KeyVersion(created), session: owner), created: created)
+            ExistingKey(StoredKey(value: value, version: KeyVersion(created), session: owner), creationRevision: created)
         )
     }
 
@@ -136,26 +136,26 @@ final class Etcd2Server: KeyServer {
 
     /// The operation on the conditional key determines the outcome. If it is a deletion, it runs last, so that members
     /// that see the deletion also see the other writes.
-    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
-        func isDecisive(_ operation: KeyWrite.Operation) -> Bool {
+    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
+        func isConditional(_ operation: KeyWrite.Operation) -> Bool {
             write.condition != .always && operation.key == write.key
         }
-        let decisive = write.operations.filter(isDecisive)
-        let others = write.operations.filter { !isDecisive($0) }
+        let decisive = write.operations.filter(isConditional)
+        let others = write.operations.filter { !isConditional($0) }
         let isDeletion = if case .delete? = decisive.first { true } else { false }
         var revision: Int64 = 0
         var hasChanged = false
         let condition = try await condition(write, isUrgent, deadline)
         for operation in isDeletion ? others + decisive : decisive + others {
             if case .put(_, _, let wanted?) = operation, wanted != session.id { return .sessionLost }
-            let condition = isDecisive(operation) ? condition : []
+            let condition = isConditional(operation) ? condition : []
             let answer = try await gateway.call(call(operation, condition), isUrgent: isUrgent, by: deadline)
-            if answer.code != nil {
+            if answer.errorCode != nil {
                 // A missing key counts as deleted, unless the deletion has a condition.
                 if condition.isEmpty, answer.isMissing { continue }
                 return .refused(try await find(write.key, isUrgent, deadline), wasRepeated: answer.wasRepeated)
             }
-            remember(operation)
+            recordInSession(operation)
             hasChanged = true
             revision = max(revision, answer.json["node"]?["modifiedIndex"]?.int ?? answer.index)
         }
@@ -164,7 +164,7 @@ final class Etcd2Server: KeyServer {
 
     private func condition(
         _ write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment
-    ) async throws(StoreFailure) -> [(name: String, value: String)] {
+    ) async throws(DCSError) -> [(name: String, value: String)] {
         switch write.condition {
         case .always: return []
         case .absent: return [("prevExist", "false")]
@@ -176,25 +176,25 @@ final class Etcd2Server: KeyServer {
             guard write.key == ClusterKey.leader else { return [("prevIndex", String(number))] }
             // The reported version is the creation index of the key, but etcd compares the index of the last renewal.
             let node = try await node(write.key, isUrgent, deadline)
-            guard let node, key(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int else {
+            guard let node, parseKey(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int else {
                 return none
             }
             return [("prevIndex", String(last))]
         }
     }
 
-    private func call(_ operation: KeyWrite.Operation, _ condition: [(name: String, value: String)]) -> Etcd2Call {
+    private func call(_ operation: KeyWrite.Operation, _ condition: [(name: String, value: String)]) -> Etcd2Request {
         switch operation {
         case .put(let key, let value, let session):
             let ttl = session == nil ? [] : [("ttl", String(self.session.ttl.wholeSeconds))]
-            return Etcd2Call(method: .put, path: address(key), fields: [("value", value)] + ttl + condition)
-        case .delete(let key): return Etcd2Call(method: .delete, path: address(key), fields: condition)
+            return Etcd2Request(method: .put, path: requestPath(key), fields: [("value", value)] + ttl + condition)
+        case .delete(let key): return Etcd2Request(method: .delete, path: requestPath(key), fields: condition)
         case .deleteAll:
-            return Etcd2Call(method: .delete, path: address(""), fields: [("recursive", "true"), ("dir", "true")])
+            return Etcd2Request(method: .delete, path: requestPath(""), fields: [("recursive", "true"), ("dir", "true")])
         }
     }
 
-    private func remember(_ operation: KeyWrite.Operation) {
+    private func recordInSession(_ operation: KeyWrite.Operation) {
         state.withLock { session in
             switch operation {
             case .put(let key, let value, let wanted): session.keys[key] = wanted == nil ? nil : value
@@ -204,41 +204,41 @@ final class Etcd2Server: KeyServer {
         }
     }
 
-    private func node(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) -> JSON? {
-        let call = Etcd2Call(path: address(key), fields: [("quorum", "true")])
+    private func node(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> JSON? {
+        let call = Etcd2Request(path: requestPath(key), fields: [("quorum", "true")])
         return try await gateway.call(call, isUrgent: isUrgent, by: deadline).json["node"]
     }
 
-    private func find(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) -> FoundKey? {
-        try await node(key, isUrgent, deadline).flatMap(self.key)?.found
+    private func find(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
+        try await node(key, isUrgent, deadline).flatMap(self.parseKey)?.found
     }
 
     // MARK: Watching
 
     func watch(
-        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
-    ) async throws(StoreFailure) {
+        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
+    ) async throws(DCSError) {
         let first = try await read(isNewest: false, isUrgent: true, by: deadline)
         guard take(.created), take(.state(first)) else { return }
         var next = first.revision + 1
         while !Task.isCancelled {
-            let call = Etcd2Call(
-                path: address(""), fields: [("recursive", "true"), ("wait", "true"), ("waitIndex", String(next))])
-            let asked = time.now
-            let answer: Etcd2Answer
+            let call = Etcd2Request(
+                path: requestPath(""), fields: [("recursive", "true"), ("wait", "true"), ("waitIndex", String(next))])
+            let sentAt = time.now
+            let answer: Etcd2Response
             do throws(RequestFailure) {
-                answer = try await gateway.ask(call, offset: attempt, by: asked + Self.patience)
+                answer = try await gateway.sendOnce(call, offset: attempt, by: sentAt + Self.watchTimeout)
             } catch {
                 // A full timeout means that nothing changed. A server that is down closes the connection sooner.
-                guard time.now - asked >= Self.patience, take(.progress) else { throw error.failure }
+                guard time.now - sentAt >= Self.watchTimeout, take(.progress) else { throw error.failure }
                 continue
             }
             // etcd keeps only the last 1000 events, and other clients have written more than that.
-            if answer.code == 401 {
+            if answer.errorCode == 401 {
                 _ = take(.ended(reason: "its history does not reach back", isCompacted: true))
                 return
             }
-            guard let node = answer.json["node"], node["dir"]?.bool != true, let (key, found) = key(node),
+            guard let node = answer.json["node"], node["dir"]?.bool != true, let (key, found) = parseKey(node),
                 let modified = node["modifiedIndex"]?.int
             else {
                 _ = take(.ended(reason: "the cluster's folder has changed", isCompacted: true))
@@ -252,6 +252,6 @@ final class Etcd2Server: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: StoreTimings) async {}
+    func use(_ timings: DCSTimings) async {}
     func close() async { await gateway.close() }
 }

@@ -8,23 +8,23 @@ import PatroniPlatform
 import PatroniSupport
 
 struct EtcdDiscovery: Sendable {
-    typealias Finder = @Sendable (String) -> [ServiceRecord]
+    typealias Resolver = @Sendable (String) -> [ServiceRecord]
 
     let domain: ServiceDomain
     let time: any TimeSource
-    private let find: Finder
+    private let find: Resolver
     /// Whether a lookup is needed. That is the case initially and whenever no server has responded (DCS-077).
     var isDue = true
 
     /// Fails if the configuration specifies no domain.
-    init?(_ settings: Etcd3Settings, time: any TimeSource, find: @escaping Finder = { ServiceRecord.find($0) }) {
+    init?(_ settings: Etcd3Settings, time: any TimeSource, find: @escaping Resolver = { ServiceRecord.find($0) }) {
         guard let domain = settings.discovery else { return nil }
         (self.domain, self.time, self.find) = (domain, time, find)
     }
 
     /// The error to report when no server is known.
-    var failure: StoreFailure {
-        StoreFailure(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
+    var failure: DCSError {
+        DCSError(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
     }
 
     /// The SRV service names in order of preference: etcd's client services, their short forms, and the peer services,

@@ -10,7 +10,7 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-struct EtcdAnswer: Sendable {
+struct EtcdResponse: Sendable {
     var json: JSON
     /// Whether the lease to which a key was to be attached has expired. This is the only etcd error that callers
     /// handle.
@@ -32,7 +32,7 @@ actor EtcdGateway: EtcdClient {
     private var token: String?
     /// The response header with the highest Raft term. A response with a lower term comes from an isolated server
     /// (DCS-108).
-    private var newest: EtcdHeader?
+    private var newestHeader: EtcdHeader?
     /// Whether a response with a lower term has arrived since the last valid response.
     private var hasSeenOldTerm = false
     /// Counts the etcd leader changes seen in responses, and rebuilds of the etcd cluster.
@@ -59,7 +59,7 @@ actor EtcdGateway: EtcdClient {
         hosts.announcementLifetime = .seconds(300)
     }
 
-    func use(_ timings: StoreTimings) { hosts.announcementLifetime = timings.ttl * 10 }
+    func use(_ timings: DCSTimings) { hosts.announcementLifetime = timings.ttl * 10 }
     func close() async { await http.shutdown() }
 
     // MARK: Requests
@@ -67,30 +67,30 @@ actor EtcdGateway: EtcdClient {
     /// Posts `body` to an API path such as `kv/range`.
     func call(
         _ path: String, _ body: JSONObject, isUrgent: Bool = true, by deadline: Moment
-    ) async throws(StoreFailure) -> Answered<EtcdAnswer> {
+    ) async throws(DCSError) -> RetriedResponse<EtcdResponse> {
         var mayRenewToken = true
         if path == "lease/grant" { isMembershipVerified = false }
-        let answer = try await repeating(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
+        let answer = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
             switch try await attempt(host, path, body, by: end) {
-            case .success(let json): return EtcdAnswer(json: json)
-            case .failure(let refusal) where refusal.isLeaseLost: return EtcdAnswer(json: .null, isLeaseLost: true)
+            case .success(let json): return EtcdResponse(json: json)
+            case .failure(let refusal) where refusal.isLeaseLost: return EtcdResponse(json: .null, isLeaseLost: true)
             case .failure(let refusal):
-                guard refusal.asksForToken, token != nil, mayRenewToken else { throw .refused(failure(refusal, host)) }
+                guard refusal.requiresNewToken, token != nil, mayRenewToken else { throw .refused(failure(refusal, host)) }
                 (token, mayRenewToken) = (nil, false)
-                throw .notDone(failure(refusal, host))
+                throw .notApplied(failure(refusal, host))
             }
         }
-        learnMembers()
+        refreshMembersIfDue()
         return answer
     }
 
     /// Opens a streaming response from the server `offset` positions after the current one.
     func open(
         _ path: String, _ body: JSONObject, offset: Int, headBy deadline: Moment
-    ) async throws(StoreFailure) -> HTTPStream {
+    ) async throws(DCSError) -> HTTPStream {
         do throws(RequestFailure) {
-            try await verifyMembership(at: hosts.behind(offset), by: deadline)
-            let request = try await request(hosts.behind(offset), path, body, by: deadline)
+            try await verifyMembership(at: hosts.host(atOffset: offset), by: deadline)
+            let request = try await request(hosts.host(atOffset: offset), path, body, by: deadline)
             do throws(HTTPFailure) { return try await http.stream(request, headBy: deadline) } catch {
                 throw RequestFailure(Self.name, error)
             }
@@ -102,17 +102,17 @@ actor EtcdGateway: EtcdClient {
     }
 
     /// Discards the token after it has become invalid.
-    func forgetToken() { token = nil }
+    func discardToken() { token = nil }
 
-    private func failure(_ refusal: EtcdRefusal, _ host: String) -> StoreFailure {
+    private func failure(_ refusal: EtcdAPIError, _ host: String) -> DCSError {
         let advice: String? =
             if refusal.message.contains("user name is empty"), settings.credentials == nil {
                 "it wants a user: set etcd3.username and etcd3.password"
             } else if refusal.message.contains("invalid user ID or password") {
                 "wrong password or unknown user: check etcd3.username and etcd3.password"
             } else { nil }
-        return StoreFailure(
-            advice != nil || refusal.asksForToken ? .denied : .protocolViolation,
+        return DCSError(
+            advice != nil || refusal.requiresNewToken ? .denied : .protocolViolation,
             "etcd3 \(host): \(advice ?? refusal.message)")
     }
 
@@ -121,20 +121,20 @@ actor EtcdGateway: EtcdClient {
     /// Sends a request once and returns etcd's result or error.
     private func attempt(
         _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
-    ) async throws(RequestFailure) -> Result<JSON, EtcdRefusal> {
+    ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
         try await verifyMembership(at: host, by: deadline)
         let result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
         guard case .success(let json) = result, let header = EtcdHeader(json["header"] ?? json["result"]?["header"])
         else { return result }
-        if let newest, newest.cluster == header.cluster, header.term < newest.term {
+        if let newestHeader, newestHeader.cluster == header.cluster, header.term < newestHeader.term {
             hasSeenOldTerm = true
             throw .unknown(
-                StoreFailure(
+                DCSError(
                     .unavailable,
-                    "etcd3 \(host): its raft term \(header.term) is older than \(newest.term), it is cut off"))
+                    "etcd3 \(host): its raft term \(header.term) is older than \(newestHeader.term), it is cut off"))
         }
-        if let newest, newest.cluster != header.cluster || newest.term != header.term { term += 1 }
-        (newest, hasSeenOldTerm) = (header, false)
+        if let newestHeader, newestHeader.cluster != header.cluster || newestHeader.term != header.term { term += 1 }
+        (newestHeader, hasSeenOldTerm) = (header, false)
         return result
     }
 
@@ -147,16 +147,16 @@ actor EtcdGateway: EtcdClient {
             membership = stored
         }
         if let membership {
-            let removal = StoreFailure(.denied, "\(EtcdMembership.removalMessage). \(EtcdMembership.removalHint)")
+            let removal = DCSError(.denied, "\(EtcdMembership.removalMessage). \(EtcdMembership.removalHint)")
             if membership.isRemoved { throw .refused(removal) }
             var list = JSON.null
             for (path, body) in [("kv/range", EtcdMembership.readBarrier), ("cluster/member/list", [:])] {
-                let result: Result<JSON, EtcdRefusal>
+                let result: Result<JSON, EtcdAPIError>
                 do throws(RequestFailure) {
                     result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
                 } catch {
                     // The caller's own request was not sent.
-                    if case .unknown(let failure, _) = error { throw .notDone(failure) }
+                    if case .unknown(let failure, _) = error { throw .notApplied(failure) }
                     throw error
                 }
                 // An expired token is handled by the caller's request, after which this check runs again.
@@ -169,10 +169,10 @@ actor EtcdGateway: EtcdClient {
     }
 
     /// If all responding servers have a lower term, the etcd cluster was rebuilt and none of them is isolated.
-    func doubtServers() {
+    func handleFailedRound() {
         isMembershipVerified = false
-        hosts.reconsider()
-        if hasSeenOldTerm { (newest, hasSeenOldTerm, term) = (nil, false, term + 1) }
+        hosts.scheduleRediscovery()
+        if hasSeenOldTerm { (newestHeader, hasSeenOldTerm, term) = (nil, false, term + 1) }
     }
 
     /// Builds a request with the API prefix and the token, both of which are obtained on first use.
@@ -180,14 +180,14 @@ actor EtcdGateway: EtcdClient {
         _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> HTTPRequest {
         if apiPrefix == nil { apiPrefix = try await findPrefix(host, by: deadline) }
-        if token == nil, settings.credentials != nil { token = try await logIn(host, by: deadline) }
+        if token == nil, settings.credentials != nil { token = try await authenticate(host, by: deadline) }
         return request(host, path, body, as: token)
     }
 
     private func request(_ host: String, _ path: String, _ body: JSONObject, as token: String?) -> HTTPRequest {
         var request = HTTPRequest(
             .post, "\(host)\(apiPrefix ?? "/v3")/\(path)",
-            headers: [("Content-Type", "application/json"), ("User-Agent", StoreFactory.userAgent)],
+            headers: [("Content-Type", "application/json"), ("User-Agent", DCSFactory.userAgent)],
             body: Array(body.text().utf8))
         if let token, !token.isEmpty { request.headers.append(("Authorization", token)) }
         return request
@@ -195,31 +195,31 @@ actor EtcdGateway: EtcdClient {
 
     private func post(
         _ request: HTTPRequest, _ host: String, by deadline: Moment
-    ) async throws(RequestFailure) -> Result<JSON, EtcdRefusal> {
-        let answer: HTTPAnswer
+    ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) { answer = try await http.send(request, by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
         let json = answer.json
         if let json, answer.status == 200, json["error"] == nil { return .success(json) }
-        if let refusal = json.flatMap(EtcdRefusal.init) {
-            if let problem = refusal.problem(host) { throw problem }
+        if let refusal = json.flatMap(EtcdAPIError.init) {
+            if let problem = refusal.retryableFailure(host) { throw problem }
             return .failure(refusal)
         }
         let text = answer.text.prefix(100).split(separator: "\n").first ?? ""
-        let failure = StoreFailure(.unavailable, "etcd3 \(host): status \(answer.status) \(text)")
+        let failure = DCSError(.unavailable, "etcd3 \(host): status \(answer.status) \(text)")
         // This is not an etcd response. It comes from a proxy, or from a server with another API prefix.
         guard answer.status == 404 else { throw .unknown(failure) }
         apiPrefix = nil
-        throw .notDone(failure)
+        throw .notApplied(failure)
     }
 
     private func findPrefix(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
-        let answer: HTTPAnswer
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             answer = try await http.send(HTTPRequest(.get, "\(host)/version"), by: deadline)
         } catch {
-            throw .notDone(StoreFailure(.unreachable, "etcd3 \(error)"))
+            throw .notApplied(DCSError(.unreachable, "etcd3 \(error)"))
         }
         let json = answer.json
         // Use the cluster version, which is that of the oldest server. It is "not_decided" shortly after startup.
@@ -228,8 +228,8 @@ actor EtcdGateway: EtcdClient {
         {
             return prefix
         }
-        throw .notDone(
-            StoreFailure(.unavailable, "etcd3 \(host): /version names no version of etcd this program works with"))
+        throw .notApplied(
+            DCSError(.unavailable, "etcd3 \(host): /version names no version of etcd this program works with"))
     }
 
     static func prefix(forVersion text: String) -> String? {
@@ -242,42 +242,42 @@ actor EtcdGateway: EtcdClient {
     // MARK: Authentication
 
     /// Returns a token, which is empty if the etcd cluster does not require authentication.
-    private func logIn(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
+    private func authenticate(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
         guard let credentials = settings.credentials else { return "" }
         do throws(RequestFailure) {
-            let token = try await logIn(host, as: credentials, by: deadline)
+            let token = try await authenticate(host, as: credentials, by: deadline)
             if settings.credentials == credentials { formerCredentials = nil }
             return token
         } catch {
             guard case .refused = error, let former = formerCredentials else { throw error }
-            return try await logIn(host, as: former, by: deadline)
+            return try await authenticate(host, as: former, by: deadline)
         }
     }
 
-    private func logIn(
+    private func authenticate(
         _ host: String, as credentials: Credentials, by deadline: Moment
     ) async throws(RequestFailure) -> String {
         let body: JSONObject = ["name": .string(credentials.username), "password": .string(credentials.password)]
         // Omit the old token, because etcd would reject it before checking the password.
         switch try await post(request(host, "auth/authenticate", body, as: nil), host, by: deadline) {
         case .success(let json): return json["token"]?.string ?? ""
-        case .failure(let refusal) where refusal.saysLoginIsOff: return ""
+        case .failure(let refusal) where refusal.isAuthenticationDisabled: return ""
         case .failure(let refusal): throw .refused(failure(refusal, host))
         }
     }
 
     /// Applies new credentials and certificates. Running requests continue, and the old credentials are kept until the
     /// new ones work. Returns an error message on failure.
-    func follow(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
+    func reload(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
         // A reload often follows a change in etcd membership, so the next request refreshes the member list.
-        hosts.reconsider()
+        hosts.scheduleRediscovery()
         guard new.credentials != settings.credentials else { return nil }
         formerCredentials = formerCredentials ?? settings.credentials
         settings.credentials = new.credentials
         guard new.credentials != nil else { return nil }
-        do throws(RequestFailure) { token = try await logIn(hosts.current, by: deadline) } catch {
+        do throws(RequestFailure) { token = try await authenticate(hosts.current, by: deadline) } catch {
             if case .refused(let failure) = error { return "\(failure)" }
         }
         return formerCredentials == nil
@@ -285,18 +285,18 @@ actor EtcdGateway: EtcdClient {
     }
 }
 
-extension EtcdRefusal {
-    var saysLoginIsOff: Bool { message.contains("authentication is not enabled") }
+extension EtcdAPIError {
+    var isAuthenticationDisabled: Bool { message.contains("authentication is not enabled") }
 
     /// Returns a retryable failure if another server or a later attempt might succeed, or nil if the error is final
     /// (DCS-106).
-    func problem(_ host: String) -> RequestFailure? {
-        let failure = StoreFailure(.unavailable, "etcd3 \(host): \(message)")
+    func retryableFailure(_ host: String) -> RequestFailure? {
+        let failure = DCSError(.unavailable, "etcd3 \(host): \(message)")
         switch code {
-        case EtcdCode.unavailable where message.contains("no leader"): return .notDone(failure)
-        case EtcdCode.unknown where message.contains("not a primary lessor"): return .notDone(failure)
-        case EtcdCode.failedPrecondition where !saysLoginIsOff: return .notDone(failure)
-        case EtcdCode.resourceExhausted where message.contains("too many requests"): return .notDone(failure)
+        case EtcdCode.unavailable where message.contains("no leader"): return .notApplied(failure)
+        case EtcdCode.unknown where message.contains("not a primary lessor"): return .notApplied(failure)
+        case EtcdCode.failedPrecondition where !isAuthenticationDisabled: return .notApplied(failure)
+        case EtcdCode.resourceExhausted where message.contains("too many requests"): return .notApplied(failure)
         case EtcdCode.unavailable, EtcdCode.deadlineExceeded, EtcdCode.unknown, 1, 10, 13: return .unknown(failure)
         default: return nil
         }

@@ -10,11 +10,11 @@ struct EtcdHosts: Sendable {
     /// The URLs from the configuration or from DNS discovery.
     private(set) var configured: [String]
     /// The addresses to try, in this order.
-    private(set) var list: [String]
+    private(set) var urls: [String]
     private(set) var current: String
     /// The number of times that ``current`` has changed. Watch streams reconnect when it changes.
     private(set) var generation = 0
-    private let number: Int
+    private let startIndex: Int
     /// The DNS discovery, if the configuration specifies a domain.
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
@@ -23,42 +23,42 @@ struct EtcdHosts: Sendable {
     /// server responds.
     var announcementLifetime: Duration?
 
-    init(_ settings: Etcd3Settings, startingAt number: Int, discovery: EtcdDiscovery? = nil) {
+    init(_ settings: Etcd3Settings, startingAt startIndex: Int, discovery: EtcdDiscovery? = nil) {
         self.discovery = discovery
         usesFixedList = settings.usesFixedList
         let scheme = settings.usesTLS ? "https" : "http"
         configured = settings.endpoints.map { "\(scheme)://\($0)" }.unique
-        list = configured
-        self.number = number
+        urls = configured
+        self.startIndex = startIndex
         current = ""
-        begin()
+        selectInitialServer()
     }
 
     /// Members start with different servers, so that they do not all depend on the first one.
-    private mutating func begin() {
-        if !configured.isEmpty { current = configured[abs(number % configured.count)] }
+    private mutating func selectInitialServer() {
+        if !configured.isEmpty { current = configured[abs(startIndex % configured.count)] }
     }
 
     /// Replaces the configured addresses with those from DNS. The configured ones might belong to another cluster and
     /// are used only if DNS returns none.
-    mutating func discovered(_ addresses: [String]) {
+    mutating func useDiscovered(_ addresses: [String]) {
         if addresses.isEmpty { return }
-        let announced = list.filter { !configured.contains($0) }
+        let announced = urls.filter { !configured.contains($0) }
         configured = addresses.unique
-        list = (configured + announced).unique
-        if !list.contains(current) { begin() }
+        urls = (configured + announced).unique
+        if !urls.contains(current) { selectInitialServer() }
     }
 
     /// All addresses in list order, rotated so that the current one comes first.
     var inOrder: [String] {
-        guard let start = list.firstIndex(of: current) else { return list }
-        return Array(list[start...] + list[..<start])
+        guard let start = urls.firstIndex(of: current) else { return urls }
+        return Array(urls[start...] + urls[..<start])
     }
 
     /// Returns the address `offset` positions after the current one.
-    func behind(_ offset: Int) throws(RequestFailure) -> String {
+    func host(atOffset offset: Int) throws(RequestFailure) -> String {
         let order = inOrder
-        if order.isEmpty { throw .notDone(StoreFailure(.unreachable, "etcd: no server is known yet")) }
+        if order.isEmpty { throw .notApplied(DCSError(.unreachable, "etcd: no server is known yet")) }
         return order[offset % order.count]
     }
 
@@ -71,7 +71,7 @@ struct EtcdHosts: Sendable {
     }
 
     /// Returns true if the member list is due for a refresh (DCS-076), and records that the refresh has started.
-    mutating func beginsAnnouncement(at now: Moment) -> Bool {
+    mutating func beginRefreshIfDue(at now: Moment) -> Bool {
         if usesFixedList { return false }
         if let announcedAt, announcementLifetime.map({ now - announcedAt < $0 }) ?? true { return false }
         announcedAt = now
@@ -79,18 +79,18 @@ struct EtcdHosts: Sendable {
     }
 
     /// Replaces the addresses with those that the servers advertise.
-    mutating func learn(_ announced: [String]) {
+    mutating func useAdvertised(_ announced: [String]) {
         let addresses = announced.filter { $0.hasPrefix("http://") || $0.hasPrefix("https://") }
             .map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }.unique
         if addresses.isEmpty { return }
-        list = addresses
+        urls = addresses
         // A working connection is kept, even if the server advertises another address.
-        if !list.contains(current) { list.append(current) }
+        if !urls.contains(current) { urls.append(current) }
     }
 
     /// Adds the configured addresses again and schedules a DNS lookup, after no server has responded (DCS-077).
-    mutating func reconsider() {
-        list = (configured + list).unique
+    mutating func scheduleRediscovery() {
+        urls = (configured + urls).unique
         discovery?.isDue = true
         announcedAt = nil
     }
@@ -103,7 +103,7 @@ struct EtcdHosts: Sendable {
 }
 
 /// A client for either etcd API.
-protocol EtcdClient: StoreGateway where Server == String {
+protocol EtcdClient: DCSGateway where Server == String {
     var hosts: EtcdHosts { get set }
     /// Returns etcd's member list.
     func members(by deadline: Moment) async -> JSON?
@@ -111,24 +111,24 @@ protocol EtcdClient: StoreGateway where Server == String {
 
 extension EtcdClient {
     /// The timeout is divided among attempts in the same way as in Patroni (DCS-081).
-    static var tries: [Int] { [3, 2, 1] }
+    static var attemptsPerServer: [Int] { [3, 2, 1] }
     var generation: Int { hosts.generation }
 
-    func candidates(isAgain: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
+    func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
         if let discovery = hosts.discovery, discovery.isDue {
             hosts.discovery?.isDue = false
-            hosts.discovered(await discovery.servers(by: deadline))
+            hosts.useDiscovered(await discovery.servers(by: deadline))
         }
-        if hosts.list.isEmpty, let discovery = hosts.discovery { throw .notDone(discovery.failure) }
+        if hosts.urls.isEmpty, let discovery = hosts.discovery { throw .notApplied(discovery.failure) }
         return hosts.inOrder
     }
 
     func prefer(_ host: String) { hosts.pin(host) }
-    func doubtServers() { hosts.reconsider() }
+    func handleFailedRound() { hosts.scheduleRediscovery() }
 
     /// Refreshes the server addresses in the background if a refresh is due.
-    func learnMembers() {
-        guard hosts.beginsAnnouncement(at: time.now) else { return }
-        Task { hosts.learn(EtcdHosts.clientAddresses(await members(by: time.now + .seconds(3)))) }
+    func refreshMembersIfDue() {
+        guard hosts.beginRefreshIfDue(at: time.now) else { return }
+        Task { hosts.useAdvertised(EtcdHosts.clientAddresses(await members(by: time.now + .seconds(3)))) }
     }
 }

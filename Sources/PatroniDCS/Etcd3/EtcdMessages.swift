@@ -10,7 +10,7 @@ enum EtcdRequest {
     static func key(_ path: String) -> JSONObject { ["key": .string(Base64.encode(path))] }
 
     static func prefix(_ path: ClusterPath) -> JSONObject {
-        ["key": .string(Base64.encode(path.prefix)), "range_end": .string(Base64.encode(path.end))]
+        ["key": .string(Base64.encode(path.prefix)), "range_end": .string(Base64.encode(path.rangeEnd))]
     }
 
     /// A serializable read is served by a single server and might be slightly stale.
@@ -77,8 +77,8 @@ enum EtcdRequest {
 struct EtcdKey: Sendable, Hashable {
     var path: String
     var value: String
-    var created: Int64
-    var modified: Int64
+    var creationRevision: Int64
+    var modificationRevision: Int64
     var lease: String?
 
     /// Fails if the JSON does not describe a key. etcd omits zeros and empty strings (DCS-090).
@@ -86,12 +86,12 @@ struct EtcdKey: Sendable, Hashable {
         guard let path = json["key"]?.string.flatMap(Base64.decode) else { return nil }
         self.path = String(decoding: path, as: UTF8.self)
         value = String(decoding: json["value"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
-        created = json["create_revision"]?.number64 ?? 0
-        modified = json["mod_revision"]?.number64 ?? 0
+        creationRevision = json["create_revision"]?.number64 ?? 0
+        modificationRevision = json["mod_revision"]?.number64 ?? 0
         lease = json["lease"]?.number64.flatMap { $0 == 0 ? nil : String($0) }
     }
 
-    var stored: StoredKey { StoredKey(value: value, version: KeyVersion(modified), session: lease) }
+    var stored: StoredKey { StoredKey(value: value, version: KeyVersion(modificationRevision), session: lease) }
 }
 
 /// The header that every etcd response includes.
@@ -109,23 +109,23 @@ struct EtcdHeader: Sendable, Hashable {
 }
 
 /// The result of an etcd transaction.
-struct EtcdTransaction: Sendable {
+struct EtcdTransactionResult: Sendable {
     var succeeded: Bool
     var revision: Int64
     /// The current state of the key, if the condition failed.
-    var found: EtcdKey?
+    var existingKey: EtcdKey?
 
     init(_ json: JSON) {
         revision = EtcdHeader(json["header"])?.revision ?? 0
         succeeded = json["succeeded"]?.bool ?? false
         guard !succeeded else { return }
         // The failure branch of a transaction is one operation: a read of the key (DCS-098).
-        found = json["responses"]?.array?.first?["response_range"]?["kvs"]?.array?.first.flatMap(EtcdKey.init)
+        existingKey = json["responses"]?.array?.first?["response_range"]?["kvs"]?.array?.first.flatMap(EtcdKey.init)
     }
 }
 
 /// An error from the gateway, in any of the formats that etcd versions have used (DCS-107).
-struct EtcdRefusal: Error, Sendable, Hashable {
+struct EtcdAPIError: Error, Sendable, Hashable {
     var code: Int
     var message: String
 
@@ -140,7 +140,7 @@ struct EtcdRefusal: Error, Sendable, Hashable {
     var isLeaseLost: Bool { code == EtcdCode.notFound && message.contains("lease not found") }
     var isCompacted: Bool { code == EtcdCode.outOfRange || message.contains("compacted") }
     /// Whether the token is missing, expired or lacks a permission, so that a new token might help (DCS-105).
-    var asksForToken: Bool {
+    var requiresNewToken: Bool {
         code == EtcdCode.unauthenticated || code == EtcdCode.permissionDenied || message.contains("user name is empty")
             || message.contains("revision of auth store is old") || message.contains("auth revision")
     }

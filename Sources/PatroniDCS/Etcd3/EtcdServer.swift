@@ -10,31 +10,31 @@ import PatroniSupport
 /// The servers of an etcd cluster, accessed through their JSON gateway.
 struct EtcdServer: KeyServer {
     let kind = "etcd3"
-    let abilities = StoreAbilities.transactions
+    let abilities = DCSCapabilities.transactions
     let gateway: EtcdGateway
     let path: ClusterPath
     let logger: Logger
 
     var generation: Int { get async { await gateway.generation } }
     var term: Int { get async { await gateway.term } }
-    let provesCopies = true
+    let supportsCacheValidation = true
 
     // MARK: Leases (renewals bypass the Raft log and are forwarded to the server's last known leader)
 
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         let seconds = max(1, ttl.wholeSeconds)
         let json = try await gateway.call(
             "lease/grant", ["TTL": .string(String(seconds))], isUrgent: isUrgent, by: deadline
         ).json
         guard let id = json["ID"]?.number64 else {
-            throw StoreFailure(.protocolViolation, "etcd3: the answer to a lease request has no ID")
+            throw DCSError(.protocolViolation, "etcd3: the answer to a lease request has no ID")
         }
         return SessionGrant(id: String(id), validity: .seconds(json["TTL"]?.number64 ?? Int64(seconds)), revision: nil)
     }
 
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant? {
+    ) async throws(DCSError) -> SessionGrant? {
         let answer = try await gateway.call("lease/keepalive", ["ID": .string(id)], isUrgent: isUrgent, by: deadline)
         let result = answer.json["result"]
         guard let seconds = result?["TTL"]?.number64, seconds > 0 else { return nil }
@@ -43,32 +43,32 @@ struct EtcdServer: KeyServer {
 
     // MARK: Reading
 
-    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
+    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
         let request = EtcdRequest.range(path, isSerializable: !isNewest)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         guard let header = EtcdHeader(json["header"]) else {
-            throw StoreFailure(.protocolViolation, "etcd3: an answer without header")
+            throw DCSError(.protocolViolation, "etcd3: an answer without header")
         }
         var keys: [String: StoredKey] = [:]
         for entry in json["kvs"]?.array ?? [] {
             guard let key = EtcdKey(entry), let name = path.relative(key.path) else { continue }
             keys[name] = key.stored
         }
-        return KeyReading(keys: keys, revision: header.revision)
+        return KeySnapshot(keys: keys, revision: header.revision)
     }
 
     /// This read is linearizable, so a server that has lost quorum cannot serve it.
-    func glance(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyGlance {
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck {
         let request = EtcdRequest.changes(path, after: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
-        return KeyGlance(
+        return KeyChangeCheck(
             hasNews: json["kvs"]?.array?.isEmpty == false, count: Int(json["count"]?.number64 ?? 0),
             revision: EtcdHeader(json["header"])?.revision ?? 0)
     }
 
     // MARK: Writing
 
-    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
+    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         // One operation without a condition needs no transaction.
         if write.condition == .always, write.operations.count == 1, let only = write.operations.first {
             let isPut = if case .put = only { true } else { false }
@@ -78,22 +78,22 @@ struct EtcdServer: KeyServer {
             let revision = EtcdHeader(answer.json["header"])?.revision ?? 0
             return .done(revision: revision, hasChanged: isPut || answer.json["deleted"]?.number64 ?? 0 > 0)
         }
-        let key = path.full(write.key)
+        let key = path.absolute(write.key)
         let request = EtcdRequest.transaction(
             if: EtcdRequest.compare(key, write.condition), then: write.operations.map(request),
             otherwise: ["request_range": .object(EtcdRequest.key(key))])
         let answer = try await gateway.call("kv/txn", request, isUrgent: isUrgent, by: deadline)
         if answer.isLeaseLost { return .sessionLost }
-        let result = EtcdTransaction(answer.json)
+        let result = EtcdTransactionResult(answer.json)
         if result.succeeded { return .done(revision: result.revision, hasChanged: true) }
-        let found = result.found.map { FoundKey($0.stored, created: $0.created) }
+        let found = result.existingKey.map { ExistingKey($0.stored, creationRevision: $0.creationRevision) }
         return .refused(found, wasRepeated: answer.wasRepeated)
     }
 
     private func body(_ operation: KeyWrite.Operation) -> JSONObject {
         switch operation {
-        case .put(let key, let value, let session): EtcdRequest.put(path.full(key), value, lease: session)
-        case .delete(let key): EtcdRequest.key(path.full(key))
+        case .put(let key, let value, let session): EtcdRequest.put(path.absolute(key), value, lease: session)
+        case .delete(let key): EtcdRequest.key(path.absolute(key))
         case .deleteAll: EtcdRequest.prefix(path)
         }
     }
@@ -106,23 +106,23 @@ struct EtcdServer: KeyServer {
     // MARK: Watching
 
     func watch(
-        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
-    ) async throws(StoreFailure) {
+        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
+    ) async throws(DCSError) {
         let stream = try await gateway.open(
             "watch", EtcdRequest.watch(path, from: revision), offset: attempt, headBy: deadline)
         var reader = EtcdWatchReader(path)
         do throws(HTTPFailure) {
             try await stream.forEach { bytes in
-                reader.feed(bytes).allSatisfy { take(self.meaning(of: $0, from: revision)) }
+                reader.feed(bytes).allSatisfy { take(self.translate($0, from: revision)) }
             }
         } catch {
-            throw StoreFailure(.unreachable, "etcd3 \(error)")
+            throw DCSError(.unreachable, "etcd3 \(error)")
         }
         // An error that is sent instead of a stream has no trailing newline.
-        for message in reader.finish() where !take(meaning(of: message, from: revision)) { return }
+        for message in reader.finish() where !take(translate(message, from: revision)) { return }
     }
 
-    private func meaning(of message: EtcdWatchMessage, from revision: Int64) -> KeyMessage {
+    private func translate(_ message: EtcdWatchMessage, from revision: Int64) -> KeyWatchMessage {
         switch message {
         // The server is behind the last known revision, so the watch would report nothing until the server catches up.
         case .created(let reached) where reached > 0 && reached < revision - 1:
@@ -131,23 +131,23 @@ struct EtcdServer: KeyServer {
         case .progress: return .progress
         case .events(let events): return .events(events)
         case .ended(let reason, let isCompacted):
-            if reason.contains("permission denied") || reason.contains("auth token") { forgetToken() }
+            if reason.contains("permission denied") || reason.contains("auth token") { discardToken() }
             return .ended(reason: reason, isCompacted: isCompacted)
         case .refused(let refusal):
-            if refusal.asksForToken { forgetToken() }
+            if refusal.requiresNewToken { discardToken() }
             return .ended(reason: refusal.message, isCompacted: refusal.isCompacted)
-        case .garbage(let text):
+        case .malformed(let text):
             logger.warning("etcd3: the watch said something strange: \(text)")
             return .ended(reason: "it said something strange", isCompacted: false)
         }
     }
 
-    private func forgetToken() {
-        Task { await gateway.forgetToken() }
+    private func discardToken() {
+        Task { await gateway.discardToken() }
     }
 
     // MARK: Lifecycle
 
-    func use(_ timings: StoreTimings) async { await gateway.use(timings) }
+    func use(_ timings: DCSTimings) async { await gateway.use(timings) }
     func close() async { await gateway.close() }
 }

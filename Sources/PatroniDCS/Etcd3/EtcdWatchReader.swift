@@ -12,8 +12,8 @@ enum EtcdWatchMessage: Sendable {
     case progress
     /// The server ended the watch. `isCompacted` is true if its history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)
-    case refused(EtcdRefusal)
-    case garbage(String)
+    case refused(EtcdAPIError)
+    case malformed(String)
 }
 
 /// Buffers the stream and returns complete messages.
@@ -27,9 +27,9 @@ struct EtcdWatchReader: Sendable {
     mutating func finish() -> [EtcdWatchMessage] { lines.finish().map(message) }
 
     private func message(_ line: [UInt8]) -> EtcdWatchMessage {
-        guard let json = try? JSON.parse(line) else { return .garbage("not JSON") }
+        guard let json = try? JSON.parse(line) else { return .malformed("not JSON") }
         guard let result = json["result"] else {
-            return EtcdRefusal(json).map(EtcdWatchMessage.refused) ?? .garbage("neither result nor error")
+            return EtcdAPIError(json).map(EtcdWatchMessage.refused) ?? .malformed("neither result nor error")
         }
         if result["canceled"]?.bool == true {
             let compacted = (result["compact_revision"]?.number64 ?? 0) > 0
@@ -43,7 +43,7 @@ struct EtcdWatchReader: Sendable {
                 guard let key = event["kv"].flatMap(EtcdKey.init), let name = path.relative(key.path) else {
                     return nil
                 }
-                return KeyEvent(name, key.modified, event["type"]?.string == "DELETE" ? nil : key.stored)
+                return KeyEvent(name, key.modificationRevision, event["type"]?.string == "DELETE" ? nil : key.stored)
             })
     }
 }

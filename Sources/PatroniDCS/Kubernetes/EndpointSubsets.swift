@@ -16,7 +16,7 @@ struct EndpointSubsets: Sendable {
 
     /// Returns the subsets that replace `current`, or nil if `current` is already correct.
     func patch(over current: JSON?) -> JSON? {
-        if isRight(current) { return nil }
+        if isUpToDate(current) { return nil }
         var address: JSONObject = ["ip": .string(ip)]
         if let pod {
             address["hostname"] = pod.hostname.map(JSON.string)
@@ -27,7 +27,7 @@ struct EndpointSubsets: Sendable {
     }
 
     /// Returns whether `current` has exactly one subset, with only this address and the same ports.
-    private func isRight(_ current: JSON?) -> Bool {
+    private func isUpToDate(_ current: JSON?) -> Bool {
         guard let subset = current?.array?.first, current?.array?.count == 1,
             let addresses = subset["addresses"]?.array, addresses.count == 1, addresses[0]["ip"]?.string == ip,
             subset["notReadyAddresses"]?.array?.isEmpty ?? true, let found = subset["ports"]?.array,

@@ -18,30 +18,30 @@ enum Kubeconfig {
     /// used.
     static func access(
         _ files: [(path: FilePath, bytes: [UInt8])], context wanted: String
-    ) throws(StoreFailure) -> KubernetesAccess {
+    ) throws(DCSError) -> KubernetesAccess {
         let tree = try merged(files)
         let file = files.map(\.path.string).joined(separator: ":")
         let names = [wanted, tree["current-context"]?.string].compactMap { $0 }
         guard let context = names.lazy.compactMap({ entry($0, "context", in: tree) }).first else {
-            throw StoreFailure(
+            throw DCSError(
                 .denied, "kubernetes: \(file) has no context '\(wanted)' and no current one: set kubernetes.context")
         }
         guard let cluster = entry(context["cluster"]?.string ?? "", "cluster", in: tree),
             let url = cluster["server"]?.string, let user = entry(context["user"]?.string ?? "", "user", in: tree)
-        else { throw StoreFailure(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
+        else { throw DCSError(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
         var access = KubernetesAccess(server: try server(url, cluster, file))
         access.namespace = context["namespace"]?.string
         if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.certificateName = name }
         try readTLS(cluster, user, file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
             // The token file takes precedence over an inline token, because the file is rotated.
-            access.login = .tokenFile(FilePath(path))
+            access.credentials = .tokenFile(FilePath(path))
         } else if let token = user["token"]?.string, !token.isEmpty {
-            access.login = .token(token)
+            access.credentials = .token(token)
         } else if let name = user["username"]?.string, let password = user["password"]?.string {
-            access.login = .password(username: name, password: password)
+            access.credentials = .password(username: name, password: password)
         } else if user["exec"] != nil || user["auth-provider"] != nil {
-            throw StoreFailure(
+            throw DCSError(
                 .denied, "kubernetes: the user of \(file) logs in by a program: a token or a certificate is needed here"
             )
         }
@@ -50,19 +50,19 @@ enum Kubeconfig {
 
     /// Merges the files as kubectl does: each cluster, user and context is taken entirely from the first file that
     /// defines it.
-    private static func merged(_ files: [(path: FilePath, bytes: [UInt8])]) throws(StoreFailure) -> JSON {
+    private static func merged(_ files: [(path: FilePath, bytes: [UInt8])]) throws(DCSError) -> JSON {
         var merged = JSONObject()
         for (path, bytes) in files {
             let tree: JSON
             do throws(YAMLError) { tree = try YAML.parse(bytes, source: path.string) } catch {
-                throw StoreFailure(.denied, "kubernetes: \(error)")
+                throw DCSError(.denied, "kubernetes: \(error)")
             }
-            let folder = path.parent
+            let directory = path.parent
             for kind in ["cluster", "context", "user"] {
                 let known = merged["\(kind)s"]?.array ?? []
                 let names = Set(known.compactMap { $0["name"]?.string })
                 let added = (tree["\(kind)s"]?.array ?? []).filter { !names.contains($0["name"]?.string ?? "") }
-                merged["\(kind)s"] = .array(known + added.map { rooted($0, kind, in: folder) })
+                merged["\(kind)s"] = .array(known + added.map { resolvingPaths($0, kind, in: directory) })
             }
             if merged["current-context"] == nil, let current = tree["current-context"]?.string, !current.isEmpty {
                 merged["current-context"] = .string(current)
@@ -72,11 +72,11 @@ enum Kubeconfig {
     }
 
     /// Resolves relative paths against the directory of the file that contains them.
-    private static func rooted(_ entry: JSON, _ kind: String, in folder: FilePath) -> JSON {
+    private static func resolvingPaths(_ entry: JSON, _ kind: String, in directory: FilePath) -> JSON {
         guard var object = entry.object, var settings = object[kind]?.object else { return entry }
         for name in ["certificate-authority", "client-certificate", "client-key", "tokenFile"] {
             if let path = settings[name]?.string, !path.isEmpty, FilePath(path).isRelative {
-                settings[name] = .string(folder.appending(path).string)
+                settings[name] = .string(directory.appending(path).string)
             }
         }
         object[kind] = .object(settings)
@@ -90,33 +90,33 @@ enum Kubeconfig {
     /// With `tls-server-name` the certificate is checked against that name instead of the address.
     private static func server(
         _ text: String, _ cluster: JSON, _ file: String
-    ) throws(StoreFailure) -> KubernetesServer {
+    ) throws(DCSError) -> KubernetesServer {
         let url = text.dropLast { $0 == "/" }
         guard let name = cluster["tls-server-name"]?.string, !name.isEmpty else {
             return KubernetesServer(url: String(url))
         }
         guard let mark = url.firstRange(of: "://") else {
-            throw StoreFailure(.denied, "kubernetes: \(file): the server '\(text)' is no URL")
+            throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL")
         }
         let scheme = String(url[..<mark.lowerBound])
         guard let address = Endpoint.split(String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
-        else { throw StoreFailure(.denied, "kubernetes: \(file): the server '\(text)' is no URL") }
+        else { throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL") }
         return KubernetesServer(
             url: KubernetesServer.url(scheme, name, String(address.port)), address: address.host)
     }
 
     private static func readTLS(
         _ cluster: JSON, _ user: JSON, _ file: String, into tls: inout ClientTLSSettings
-    ) throws(StoreFailure) {
-        func data(_ json: JSON, _ name: String) throws(StoreFailure) -> [UInt8]? {
+    ) throws(DCSError) {
+        func data(_ json: JSON, _ name: String) throws(DCSError) -> [UInt8]? {
             guard let text = json["\(name)-data"]?.string else { return nil }
             guard let bytes = Base64.decode(text.filter { !$0.isWhitespace }) else {
-                throw StoreFailure(.denied, "kubernetes: \(file): \(name)-data is no base64")
+                throw DCSError(.denied, "kubernetes: \(file): \(name)-data is no base64")
             }
             return bytes
         }
-        tls.authoritiesText = try data(cluster, "certificate-authority")
-        tls.authorities = cluster["certificate-authority"]?.string.map { FilePath($0) }
+        tls.caData = try data(cluster, "certificate-authority")
+        tls.caFile = cluster["certificate-authority"]?.string.map { FilePath($0) }
         tls.verifiesServer = cluster["insecure-skip-tls-verify"]?.bool != true
         if let certificate = try data(user, "client-certificate"), let key = try data(user, "client-key") {
             tls.identityText = TLSIdentityText(certificate: certificate, key: key)

@@ -7,7 +7,7 @@ import PatroniPlatform
 import SystemPackage
 
 /// The method of authentication to the API server.
-enum KubernetesLogin: Sendable, Hashable {
+enum KubernetesCredentials: Sendable, Hashable {
     /// A client certificate, or no authentication.
     case none
     case token(String)
@@ -24,7 +24,7 @@ struct KubernetesServer: Sendable, Hashable {
     var address: String?
 
     /// The connection target, for use in messages.
-    var shown: String { address ?? url }
+    var displayAddress: String { address ?? url }
 
     static func url(_ scheme: String, _ host: String, _ port: String) -> String {
         "\(scheme)://\(host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host):\(port)"
@@ -35,7 +35,7 @@ struct KubernetesServer: Sendable, Hashable {
 struct KubernetesAccess: Sendable {
     var server: KubernetesServer
     var tls = ClientTLSSettings()
-    var login = KubernetesLogin.none
+    var credentials = KubernetesCredentials.none
     /// The namespace specified by the pod or the kubeconfig, if any.
     var namespace: String?
     /// The name to verify in the certificate when an API server is reached directly by its address.
@@ -49,7 +49,7 @@ struct KubernetesAccess: Sendable {
     /// Uses the pod's environment variables and service account files if they exist, and the kubeconfig otherwise.
     static func find(
         _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = directory
-    ) throws(StoreFailure) -> KubernetesAccess {
+    ) throws(DCSError) -> KubernetesAccess {
         if let pod = inPod(settings, environment, directory) { return pod }
         var files: [(path: FilePath, bytes: [UInt8])] = []
         var problem: FileError?
@@ -57,11 +57,11 @@ struct KubernetesAccess: Sendable {
             do throws(FileError) { files.append((path, try FileReading.bytes(path))) } catch {
                 // If several files are listed, some of them can be missing.
                 problem = problem ?? error
-                if FileReading.exists(path) { throw StoreFailure(.denied, "kubernetes: \(error)") }
+                if FileReading.exists(path) { throw DCSError(.denied, "kubernetes: \(error)") }
             }
         }
         if files.isEmpty {
-            throw StoreFailure(
+            throw DCSError(
                 .denied,
                 "kubernetes: this is no pod (KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT and the files in"
                     + " \(directory) are needed) and there is no kubeconfig either\(problem.map { ": \($0)" } ?? "")")
@@ -72,7 +72,7 @@ struct KubernetesAccess: Sendable {
     private static func inPod(
         _ settings: KubernetesSettings, _ environment: [String: String], _ directory: FilePath
     ) -> KubernetesAccess? {
-        let authorities = settings.authorities ?? directory.appending("ca.crt")
+        let authorities = settings.caFile ?? directory.appending("ca.crt")
         let tokenFile = directory.appending("token")
         guard let host = environment["KUBERNETES_SERVICE_HOST"], !host.isEmpty,
             let port = environment["KUBERNETES_SERVICE_PORT"], !port.isEmpty,
@@ -80,8 +80,8 @@ struct KubernetesAccess: Sendable {
             let certificate = try? FileReading.text(authorities), !certificate.isEmpty
         else { return nil }
         var access = KubernetesAccess(server: KubernetesServer(url: KubernetesServer.url("https", host, port)))
-        access.tls.authorities = authorities
-        access.login = .tokenFile(tokenFile)
+        access.tls.caFile = authorities
+        access.credentials = .tokenFile(tokenFile)
         access.namespace = (try? FileReading.text(directory.appending("namespace"))).flatMap { text in
             let name = text.prefix { $0 != "\n" && $0 != " " }
             return name.isEmpty ? nil : String(name)

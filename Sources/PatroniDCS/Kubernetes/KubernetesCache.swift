@@ -8,12 +8,12 @@ struct KubernetesCache: Sendable {
     /// The version from which a watch resumes. It is nil before the first list and after the history was lost.
     private(set) var version: KeyVersion?
     /// The versions at which objects were deleted, so that a late response does not restore them.
-    private var removed: [String: KeyVersion] = [:]
+    private var deletionVersions: [String: KeyVersion] = [:]
     /// The number of changes so far. `lastChangeByName` has its value at the last change of each object.
-    private(set) var touches = 0
-    private var touched: [String: Int] = [:]
+    private(set) var changeCount = 0
+    private var lastChangeByName: [String: Int] = [:]
 
-    var isFilled: Bool { version != nil }
+    var isPopulated: Bool { version != nil }
 
     subscript(name: String) -> KubernetesObject? { objects[name] }
 
@@ -21,11 +21,11 @@ struct KubernetesCache: Sendable {
     @discardableResult
     mutating func set(_ object: KubernetesObject) -> Bool {
         if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
-        if let end = removed[object.name] {
+        if let end = deletionVersions[object.name] {
             if object.isOlder(than: end) { return false }
-            removed[object.name] = nil
+            deletionVersions[object.name] = nil
         }
-        touch(object.name)
+        recordChange(object.name)
         objects[object.name] = object
         return true
     }
@@ -34,18 +34,18 @@ struct KubernetesCache: Sendable {
     /// not changed since then, even an older version is applied, because the API server's etcd was restored from a
     /// backup. Returns true if the cache changed.
     mutating func confirm(_ object: KubernetesObject, since: Int) -> Bool {
-        if touched[object.name, default: 0] > since { return set(object) }
+        if lastChangeByName[object.name, default: 0] > since { return set(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
-        removed[object.name] = nil
-        touch(object.name)
+        deletionVersions[object.name] = nil
+        recordChange(object.name)
         objects[object.name] = object
         return true
     }
 
     /// Returns whether such a response is older than what the server had returned before the request was sent.
     func isRollback(_ object: KubernetesObject, since: Int) -> Bool {
-        guard touched[object.name, default: 0] <= since,
-            let known = objects[object.name]?.version ?? removed[object.name]
+        guard lastChangeByName[object.name, default: 0] <= since,
+            let known = objects[object.name]?.version ?? deletionVersions[object.name]
         else { return false }
         return object.version.precedes(known)
     }
@@ -54,15 +54,15 @@ struct KubernetesCache: Sendable {
     @discardableResult
     mutating func remove(_ name: String, at version: KeyVersion) -> Bool {
         if let known = objects[name], !known.isOlder(than: version), known.version != version { return false }
-        touch(name)
-        if removed.count > 1000 { removed = [:] }
-        removed[name] = version
+        recordChange(name)
+        if deletionVersions.count > 1000 { deletionVersions = [:] }
+        deletionVersions[name] = version
         return objects.removeValue(forKey: name) != nil
     }
 
     /// Removes an object that a direct request reported as missing. The version of its deletion is unknown.
-    mutating func forget(_ name: String) {
-        touch(name)
+    mutating func evict(_ name: String) {
+        recordChange(name)
         objects[name] = nil
     }
 
@@ -72,33 +72,33 @@ struct KubernetesCache: Sendable {
     @discardableResult
     mutating func replace(with list: KubernetesList, since: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
-        var hasNews = false
+        var hasMissedChange = false
         for name in Set(objects.keys).union(fresh.keys) {
-            let isUntouched = touched[name, default: 0] <= since
+            let isUntouched = lastChangeByName[name, default: 0] <= since
             if let object = fresh[name] {
                 // ``evict(_:)`` records no version to compare with.
-                if !isUntouched, objects[name] == nil, removed[name] == nil { continue }
-                if confirm(object, since: since), isUntouched { hasNews = true }
+                if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
+                if confirm(object, since: since), isUntouched { hasMissedChange = true }
             } else if isUntouched {
-                forget(name)
-                hasNews = true
+                evict(name)
+                hasMissedChange = true
             } else {
                 remove(name, at: list.version)
             }
         }
         version = list.version
-        removed = removed.filter { touched[$0.key, default: 0] > since }
-        return hasNews
+        deletionVersions = deletionVersions.filter { lastChangeByName[$0.key, default: 0] > since }
+        return hasMissedChange
     }
 
     /// Records that the watch has reached `version`.
     mutating func advance(to version: KeyVersion) { self.version = version }
 
     /// Records that the server's history no longer includes the cached version, so a new list is required.
-    mutating func loseHistory() { version = nil }
+    mutating func markHistoryLost() { version = nil }
 
-    private mutating func touch(_ name: String) {
-        touches += 1
-        touched[name] = touches
+    private mutating func recordChange(_ name: String) {
+        changeCount += 1
+        lastChangeByName[name] = changeCount
     }
 }

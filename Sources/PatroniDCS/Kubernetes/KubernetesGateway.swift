@@ -10,21 +10,21 @@ import PatroniSupport
 import SystemPackage
 
 /// A request to the API.
-struct KubernetesCall: Sendable {
+struct KubernetesRequest: Sendable {
     var method = HTTPRequest.Method.get
     var path: String
     var query = KubernetesQuery()
     var body: JSONObject?
     /// The error statuses that the caller handles. They are returned as responses, and all others are thrown.
-    var expected: Set<KubernetesRefusal> = []
+    var expected: Set<KubernetesErrorStatus> = []
     /// Whether status 403 is retried until the deadline, because the permission might be restored (DCS-164).
-    var retriesRefusals = false
+    var retriesForbidden = false
 }
 
-actor KubernetesGateway: StoreGateway {
+actor KubernetesGateway: DCSGateway {
     static let name = "kubernetes"
     /// The timeout is divided among attempts in the same way as in Patroni (DCS-173).
-    static let tries = [2, 1]
+    static let attemptsPerServer = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     let access: KubernetesAccess
@@ -36,14 +36,14 @@ actor KubernetesGateway: StoreGateway {
     private(set) var servers: KubernetesServers
     private var transports: [KubernetesServer: HTTPTransport] = [:]
     /// The time of the last response from each server.
-    private var answeredAt: [KubernetesServer: Moment] = [:]
+    private var lastResponseTimes: [KubernetesServer: Moment] = [:]
     private var token: (text: String, readAt: Moment)?
     private var isRefreshing = false
     private var isClosed = false
 
     init(
         access: KubernetesAccess, bypasses: Bool, retriable: Set<Int>, seed: Int, time: any TimeSource, logger: Logger
-    ) throws(StoreFailure) {
+    ) throws(DCSError) {
         self.access = access
         self.retriable = retriable
         self.seed = seed
@@ -52,7 +52,7 @@ actor KubernetesGateway: StoreGateway {
         servers = KubernetesServers(service: access.server, bypasses: bypasses)
         // Report an invalid certificate file at startup instead of on the first request.
         do throws(HTTPFailure) { transports[access.server] = try Self.transport(access, access.server, time) } catch {
-            throw StoreFailure(.denied, "kubernetes: \(error)")
+            throw DCSError(.denied, "kubernetes: \(error)")
         }
     }
 
@@ -64,46 +64,46 @@ actor KubernetesGateway: StoreGateway {
 
     // MARK: Requests
 
-    func call(_ call: KubernetesCall, by deadline: Moment) async throws(StoreFailure) -> Answered<KubernetesAnswer> {
+    func call(_ call: KubernetesRequest, by deadline: Moment) async throws(DCSError) -> RetriedResponse<KubernetesResponse> {
         var mayRenewToken = true
-        return try await repeating(by: deadline) { server, end throws(RequestFailure) in
-            if isClosed { throw .refused(StoreFailure(.unreachable, "kubernetes: the store is closed")) }
+        return try await withRetries(by: deadline) { server, end throws(RequestFailure) in
+            if isClosed { throw .refused(DCSError(.unreachable, "kubernetes: the store is closed")) }
             let answer = try await attempt(call, at: server, by: end)
-            if answer.isDone || answer.refusal.map(call.expected.contains) == true { return answer }
-            guard answer.refusal == .unauthorized, mayRenewToken else { throw .refused(answer.failure) }
+            if answer.isSuccess || answer.errorStatus.map(call.expected.contains) == true { return answer }
+            guard answer.errorStatus == .unauthorized, mayRenewToken else { throw .refused(answer.failure) }
             (token, mayRenewToken) = (nil, false)
-            throw .notDone(answer.failure)
+            throw .notApplied(answer.failure)
         }
     }
 
     /// If no server responded in the previous round, the server list is refreshed first.
-    func candidates(isAgain: Bool, by deadline: Moment) async -> [KubernetesServer] {
-        if isAgain { await refreshServers(age: .zero, by: deadline) }
+    func candidates(isRetry: Bool, by deadline: Moment) async -> [KubernetesServer] {
+        if isRetry { await refreshServers(age: .zero, by: deadline) }
         return servers.inOrder
     }
 
-    func doubtServers() { servers.doubt() }
+    func handleFailedRound() { servers.scheduleRefresh() }
 
     /// Opens a streaming response from the current server.
-    func open(_ call: KubernetesCall, headBy deadline: Moment) async throws(StoreFailure) -> HTTPStream {
+    func open(_ call: KubernetesRequest, headBy deadline: Moment) async throws(DCSError) -> HTTPStream {
         let server = servers.current
         do throws(HTTPFailure) {
             let stream = try await transport(server).stream(request(call, at: server), headBy: deadline)
-            if stream.status == KubernetesRefusal.unauthorized.rawValue { token = nil }
+            if stream.status == KubernetesErrorStatus.unauthorized.rawValue { token = nil }
             return stream
         } catch {
-            throw StoreFailure(.unreachable, "kubernetes \(server.shown): \(error)")
+            throw DCSError(.unreachable, "kubernetes \(server.displayAddress): \(error)")
         }
     }
 
     // MARK: Single attempts
 
     private func attempt(
-        _ call: KubernetesCall, at server: KubernetesServer, by deadline: Moment
-    ) async throws(RequestFailure) -> KubernetesAnswer {
+        _ call: KubernetesRequest, at server: KubernetesServer, by deadline: Moment
+    ) async throws(RequestFailure) -> KubernetesResponse {
         let began = time.now
         var used: HTTPTransport?
-        let answer: HTTPAnswer
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             let open = try transport(server)
             used = open
@@ -112,31 +112,31 @@ actor KubernetesGateway: StoreGateway {
             // Other connections to this server might hang too, so they are dropped. That does not apply if the server
             // has responded to another request in the meantime, or to connections opened since, because one slow
             // response must not cancel all other requests.
-            let isAlive = answeredAt[server].map { $0 > began } ?? false
+            let isAlive = lastResponseTimes[server].map { $0 > began } ?? false
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
             // Only these errors indicate a certificate problem. A handshake can also fail because the server is
             // shutting down.
             if case .tls(let reason) = error, server != servers.service,
                 reason.contains(CertificateNames.mismatch) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
-                noteWrongCertificate(reason)
+                handleCertificateMismatch(reason)
             }
-            throw RequestFailure("kubernetes \(server.shown):", error)
+            throw RequestFailure("kubernetes \(server.displayAddress):", error)
         }
-        answeredAt[server] = time.now
-        return try KubernetesAnswer(
-            answer, from: server, retriable: call.retriesRefusals ? retriable.union([403]) : retriable)
+        lastResponseTimes[server] = time.now
+        return try KubernetesResponse(
+            answer, from: server, retriable: call.retriesForbidden ? retriable.union([403]) : retriable)
     }
 
-    private func request(_ call: KubernetesCall, at server: KubernetesServer) -> HTTPRequest {
+    private func request(_ call: KubernetesRequest, at server: KubernetesServer) -> HTTPRequest {
         var request = HTTPRequest(
-            call.method, server.url + call.path + call.query.text, headers: [("User-Agent", StoreFactory.userAgent)],
+            call.method, server.url + call.path + call.query.text, headers: [("User-Agent", DCSFactory.userAgent)],
             body: call.body.map { Array($0.text().utf8) })
         if call.body != nil {
             let type = call.method == .patch ? "application/strategic-merge-patch+json" : "application/json"
             request.headers.append(("Content-Type", type))
         }
-        switch access.login {
+        switch access.credentials {
         case .none: break
         case .token(let text): request.headers.append(("Authorization", "Bearer \(text)"))
         case .password(let name, let password): request.authorize(username: name, password: password)
@@ -187,8 +187,8 @@ actor KubernetesGateway: StoreGateway {
 
     /// Disables the bypass, because the servers' certificates do not include the Service name and they are reachable
     /// only through the Service.
-    private func noteWrongCertificate(_ reason: String) {
-        guard servers.noteRefusal(at: time.now) else { return }
+    private func handleCertificateMismatch(_ reason: String) {
+        guard servers.suspendBypass(at: time.now) else { return }
         logger.warning(
             "The API servers behind the Service have no certificate for it, disabling 'bypass_api_service': \(reason)")
     }
@@ -197,45 +197,45 @@ actor KubernetesGateway: StoreGateway {
         guard server != servers.current, servers.inOrder.contains(server) else { return }
         let last = servers.current
         servers.pin(server)
-        logger.info("Selected new K8s API server endpoint \(server.shown)")
+        logger.info("Selected new K8s API server endpoint \(server.displayAddress)")
         // This also moves the watch streams to the new server.
         dropConnections(to: last)
     }
 
     /// Refreshes the server list if it is older than `age` (DCS-170).
     func refreshServers(age: Duration, by deadline: Moment) async {
-        guard !isRefreshing, !isClosed, servers.isDue(at: time.now, after: age) else { return }
+        guard !isRefreshing, !isClosed, servers.isRefreshDue(at: time.now, after: age) else { return }
         isRefreshing = true
         defer { isRefreshing = false }
         for server in servers.inOrder {
             guard time.now < deadline else { return }
-            if await look(at: server, by: min(deadline, time.now + .seconds(2))) { return }
+            if await fetchServerList(from: server, by: min(deadline, time.now + .seconds(2))) { return }
         }
     }
 
     /// Fetches the server list from `server`. Returns false if another server has to be tried.
-    private func look(at server: KubernetesServer, by deadline: Moment) async -> Bool {
-        func listing(_ source: KubernetesResource) -> KubernetesCall {
-            KubernetesCall(path: source.path("default", "kubernetes"))
+    private func fetchServerList(from server: KubernetesServer, by deadline: Moment) async -> Bool {
+        func listing(_ source: KubernetesResource) -> KubernetesRequest {
+            KubernetesRequest(path: source.path("default", "kubernetes"))
         }
         do throws(RequestFailure) {
             var answer = try await attempt(listing(servers.source), at: server, by: deadline)
-            if servers.source == .endpointslices, [.absent, .forbidden].contains(answer.refusal) {
+            if servers.source == .endpointslices, [.notFound, .forbidden].contains(answer.errorStatus) {
                 // Older servers have no EndpointSlices, and older Roles grant access only to Endpoints.
                 answer = try await attempt(listing(.endpoints), at: server, by: deadline)
-                if answer.isDone { servers.fallBack() }
+                if answer.isSuccess { servers.fallBackToEndpoints() }
             }
-            if answer.isDone {
-                learn(KubernetesServers.addresses(in: answer.json))
+            if answer.isSuccess {
+                updateServers(KubernetesServers.addresses(in: answer.json))
                 return true
             }
-            if answer.refusal == .unauthorized { token = nil }
-            guard [.absent, .forbidden].contains(answer.refusal) else { return false }
-            if servers.noteRefusal(at: time.now) {
+            if answer.errorStatus == .unauthorized { token = nil }
+            guard [.notFound, .forbidden].contains(answer.errorStatus) else { return false }
+            if servers.suspendBypass(at: time.now) {
                 logger.warning(
                     """
                     Kubernetes RBAC doesn't allow GET access to the 'kubernetes' endpoint in the 'default' namespace. \
-                    Disabling 'bypass_api_service' for \(KubernetesServers.refusalLasts.wholeSeconds / 60) minutes.
+                    Disabling 'bypass_api_service' for \(KubernetesServers.denialRetryInterval.wholeSeconds / 60) minutes.
                     """)
             }
             return true
@@ -245,11 +245,11 @@ actor KubernetesGateway: StoreGateway {
         }
     }
 
-    private func learn(_ addresses: [KubernetesServers.Address]) {
+    private func updateServers(_ addresses: [KubernetesServers.Address]) {
         let before = servers.current
-        servers.learn(addresses, certificateName: access.certificateName, startingAt: seed, at: time.now)
+        servers.update(addresses, certificateName: access.certificateName, startingAt: seed, at: time.now)
         if servers.current == before { return }
-        logger.info("Selected new K8s API server endpoint \(servers.current.shown)")
+        logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
         dropConnections(to: before)
     }
 }

@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// Identifies an object by its resource and name.
-struct KubernetesPlace: Sendable, Hashable {
+struct KubernetesObjectID: Sendable, Hashable {
     var resource: KubernetesResource
     var name: String
 }
@@ -25,7 +25,7 @@ struct KubernetesNames: Sendable, Hashable {
     private let usesEndpoints: Bool
     private let usesLease: Bool
     private let group: Int?
-    private let older: KubernetesResource?
+    private let olderLockResource: KubernetesResource?
     /// The labels of every object that the agent creates.
     let labels: [KubernetesLabel]
     /// The label selector for all objects and pods of the cluster, across all Citus groups.
@@ -38,7 +38,7 @@ struct KubernetesNames: Sendable, Hashable {
         usesEndpoints = settings.usesEndpoints
         usesLease = settings.leaderObject == .lease
         group = cluster.group
-        older = settings.olderLock?.resource
+        olderLockResource = settings.olderLock?.resource
         var labels = settings.labels
         if let index = labels.firstIndex(where: { $0.name == settings.scopeLabel }) {
             labels[index].value = cluster.scope
@@ -55,7 +55,7 @@ struct KubernetesNames: Sendable, Hashable {
     }
 
     /// The label selector for the objects of this Citus group only.
-    var ownSelector: String { Self.selector(labels) }
+    var groupSelector: String { Self.selector(labels) }
 
     /// The resource of the objects that hold everything except the leader lock.
     var resource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }
@@ -64,14 +64,14 @@ struct KubernetesNames: Sendable, Hashable {
 
     var lock: String { Self.lock(base, lockResource) }
     /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
-    func plain(_ name: String) -> KubernetesPlace { KubernetesPlace(resource: resource, name: name) }
+    func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: resource, name: name) }
     /// The additional lock that members hold during a migration to a Lease.
-    var olderLock: KubernetesPlace? {
-        guard usesLease, let older else { return nil }
-        return KubernetesPlace(resource: older, name: Self.lock(base, older))
+    var olderLock: KubernetesObjectID? {
+        guard usesLease, let olderLockResource else { return nil }
+        return KubernetesObjectID(resource: olderLockResource, name: Self.lock(base, olderLockResource))
     }
     /// The lock that every member uses.
-    var mainLock: KubernetesPlace { KubernetesPlace(resource: lockResource, name: lock) }
+    var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lock) }
 
     private static func lock(_ base: String, _ resource: KubernetesResource) -> String {
         resource == .endpoints ? base : "\(base)-leader"
@@ -83,12 +83,12 @@ struct KubernetesNames: Sendable, Hashable {
     var failover: String { "\(base)-failover" }
     var sync: String { "\(base)-sync" }
     /// The Endpoints that only store annotations. Empty with ConfigMaps.
-    var endpointsWithoutTraffic: [KubernetesPlace] { usesEndpoints ? [sync, failover, configuration].map(plain) : [] }
+    var endpointsWithoutTraffic: [KubernetesObjectID] { usesEndpoints ? [sync, failover, configuration].map(dataObject) : [] }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
     var service: String { base }
 
     /// Returns whether the object belongs to this Citus group.
-    func isOurs(_ object: KubernetesObject) -> Bool {
+    func belongsToGroup(_ object: KubernetesObject) -> Bool {
         group.map { object.labels[Self.groupLabel] == String($0) } ?? true
     }
 

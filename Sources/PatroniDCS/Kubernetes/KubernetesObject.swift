@@ -22,9 +22,9 @@ struct KubernetesObject: Sendable, Hashable {
     var hostname: String?
     var nodeName: String?
     /// The reason why the pod might be dead. Set for pods only.
-    var doubt: PodDoubt?
+    var disruption: PodDisruption?
     /// The names of the annotations that each field manager last wrote, from `managedFields`.
-    var writers: [String: Set<String>] = [:]
+    var annotationsByManager: [String: Set<String>] = [:]
 
     /// Fails if the JSON is not a complete object. Missing fields of foreign or malformed objects are not guessed.
     init?(_ json: JSON) {
@@ -34,20 +34,20 @@ struct KubernetesObject: Sendable, Hashable {
         self.name = name
         self.version = KeyVersion(version)
         uid = metadata["uid"]?.string
-        labels = Self.texts(metadata["labels"])
-        annotations = Self.texts(metadata["annotations"])
+        labels = Self.stringEntries(metadata["labels"])
+        annotations = Self.stringEntries(metadata["annotations"])
         subsets = json["subsets"]
         podIP = json["status"]?["podIP"]?.string
         podIPs = (json["status"]?["podIPs"]?.array ?? []).compactMap { $0["ip"]?.string }
         hostname = json["spec"]?["hostname"]?.string
         nodeName = json["spec"]?["nodeName"]?.string
-        doubt = PodDoubt(json)
+        disruption = PodDisruption(json)
         for entry in metadata["managedFields"]?.array ?? [] {
             guard let manager = entry["manager"]?.string,
                 let fields = entry["fieldsV1"]?["f:metadata"]?["f:annotations"]?.object
             else { continue }
             let names = fields.keys.filter { $0.hasPrefix("f:") }.map { String($0.dropFirst(2)) }
-            writers[manager, default: []].formUnion(names)
+            annotationsByManager[manager, default: []].formUnion(names)
         }
         if let lease = json["spec"], json["kind"]?.string == "Lease" || lease["leaseDurationSeconds"] != nil {
             annotations.merge(LeaseSpec(lease).annotations) { $1 }
@@ -66,7 +66,7 @@ struct KubernetesObject: Sendable, Hashable {
     }
 
     /// The entries of a JSON object whose values are strings.
-    static func texts(_ json: JSON?) -> [String: String] {
+    static func stringEntries(_ json: JSON?) -> [String: String] {
         var texts: [String: String] = [:]
         for (name, value) in json?.object?.pairs ?? [] { texts[name] = value.string }
         return texts
@@ -90,7 +90,7 @@ extension [KubernetesEntry] {
     var json: JSON { .object(JSONObject(map { ($0.name, JSON($0.value)) })) }
 
     /// Returns whether all entries already have their values in `texts`.
-    func areIn(_ texts: [String: String]) -> Bool { allSatisfy { texts[$0.name] == $0.value } }
+    func areApplied(in texts: [String: String]) -> Bool { allSatisfy { texts[$0.name] == $0.value } }
 }
 
 /// The object metadata in a request.

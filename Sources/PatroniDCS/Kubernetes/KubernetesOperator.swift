@@ -19,8 +19,8 @@ package actor KubernetesOperator {
     package init?(
         _ configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
-    ) throws(StoreFailure) {
-        guard case .kubernetes(let settings) = configuration.store else { return nil }
+    ) throws(DCSError) {
+        guard case .kubernetes(let settings) = configuration.dcs else { return nil }
         let access = try KubernetesAccess.find(settings, environment: environment)
         gateway = try KubernetesGateway(
             access: access, bypasses: false, retriable: settings.retriableStatuses, seed: 0, time: time, logger: logger)
@@ -37,31 +37,31 @@ package actor KubernetesOperator {
         (temporaryLabel ?? settings.temporaryRoleLabel).map { LabelMigration(settings, temporaryLabel: $0) }
     }
 
-    package func pods() async throws(StoreFailure) -> [(name: String, labels: [String: String])] {
+    package func pods() async throws(DCSError) -> [(name: String, labels: [String: String])] {
         let pods = try await list(.pods, selector: names.selector)
         return pods.compactMap(KubernetesObject.init).map { ($0.name, $0.labels) }
     }
 
     /// Returns the Services whose selector includes this cluster's scope label.
-    package func services() async throws(StoreFailure) -> [SelectingService] {
+    package func services() async throws(DCSError) -> [SelectingService] {
         let scope = names.labels.first { $0.name == settings.scopeLabel }
         return try await list(.services, selector: nil).compactMap { service in
-            let selector = KubernetesObject.texts(service["spec"]?["selector"])
+            let selector = KubernetesObject.stringEntries(service["spec"]?["selector"])
             guard let name = service["metadata"]?["name"]?.string, let scope, selector[scope.name] == scope.value
             else { return nil }
             return SelectingService(name: name, selector: selector)
         }
     }
 
-    package func carryOut(_ turn: LabelMigration.Turn) async throws(StoreFailure) {
-        var call = KubernetesCall(method: .patch, path: KubernetesResource.services.path(namespace, turn.service))
-        let selector: JSON = .object(JSONObject([(turn.removed, .null), (turn.name, .string(turn.value))]))
+    package func apply(_ change: LabelMigration.SelectorChange) async throws(DCSError) {
+        var call = KubernetesRequest(method: .patch, path: KubernetesResource.services.path(namespace, change.service))
+        let selector: JSON = .object(JSONObject([(change.removedLabel, .null), (change.name, .string(change.value))]))
         call.body = ["spec": ["selector": selector]]
         _ = try await gateway.call(call, by: time.now + .seconds(10))
     }
 
-    private func list(_ resource: KubernetesResource, selector: String?) async throws(StoreFailure) -> [JSON] {
-        var call = KubernetesCall(path: resource.path(namespace))
+    private func list(_ resource: KubernetesResource, selector: String?) async throws(DCSError) -> [JSON] {
+        var call = KubernetesRequest(path: resource.path(namespace))
         if let selector { call.query.add("labelSelector", selector) }
         return try await gateway.call(call, by: time.now + .seconds(10)).json["items"]?.array ?? []
     }

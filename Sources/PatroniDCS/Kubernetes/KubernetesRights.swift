@@ -6,8 +6,8 @@ import PatroniHTTP
 import PatroniSupport
 
 /// The permission to use one verb on one resource.
-package struct KubernetesRight: Sendable, Hashable {
-    package enum Need: Sendable, Hashable {
+package struct KubernetesPermission: Sendable, Hashable {
+    package enum Necessity: Sendable, Hashable {
         /// The DCS client does not work without the permission.
         case always
         /// Only the named feature requires the permission.
@@ -20,15 +20,15 @@ package struct KubernetesRight: Sendable, Hashable {
     package var namespace: String
     /// The object name, or nil for objects of any name.
     package var name: String?
-    package var need: Need
+    package var necessity: Necessity
 
-    package var words: String {
+    package var displayText: String {
         let shown = group.isEmpty ? resource : "\(resource).\(group)"
         return "\(verb) \(shown)\(name.map { "/\($0)" } ?? "") in \(namespace)"
     }
 
     /// The body of a SelfSubjectAccessReview for this permission.
-    var review: JSONObject {
+    var accessReview: JSONObject {
         var attributes: JSONObject = [
             "namespace": .string(namespace), "verb": .string(verb), "group": .string(group),
             "resource": .string(resource),
@@ -41,50 +41,50 @@ package struct KubernetesRight: Sendable, Hashable {
     }
 
     /// Returns all permissions that the DCS client uses with these settings in this namespace.
-    static func needed(_ settings: KubernetesSettings, cluster: ClusterID, namespace: String) -> [KubernetesRight] {
+    static func needed(_ settings: KubernetesSettings, cluster: ClusterID, namespace: String) -> [KubernetesPermission] {
         let names = KubernetesNames(cluster, settings: settings)
-        var rights = rights(["list", "watch", "patch"], .pods, namespace)
-        if settings.podIP == nil { rights += self.rights(["get"], .pods, namespace) }
+        var rights = permissions(["list", "watch", "patch"], .pods, namespace)
+        if settings.podIP == nil { rights += self.permissions(["get"], .pods, namespace) }
         let kept = [names.resource, names.lockResource, names.olderLock?.resource].compactMap { $0 }
         for resource in kept.unique {
-            rights += self.rights(["get", "list", "watch", "create", "patch"], resource, namespace)
-            rights += self.rights(["deletecollection"], resource, namespace, .optional("patronictl remove"))
+            rights += self.permissions(["get", "list", "watch", "create", "patch"], resource, namespace)
+            rights += self.permissions(["deletecollection"], resource, namespace, .optional("patronictl remove"))
         }
         if names.lockResource == .leases {
-            rights += self.rights(["get", "create", "patch"], .endpointslices, namespace)
+            rights += self.permissions(["get", "create", "patch"], .endpointslices, namespace)
         }
         if names.resource == .endpoints {
-            rights += self.rights(
+            rights += self.permissions(
                 ["create"], .services, namespace, .optional("making the Service \(names.configuration)"))
         }
         if settings.bypassesService {
-            let need = Need.optional("bypass_api_service, which is switched off")
-            rights += self.rights(["get"], .endpoints, "default", need, name: "kubernetes")
+            let need = Necessity.optional("bypass_api_service, which is switched off")
+            rights += self.permissions(["get"], .endpoints, "default", need, name: "kubernetes")
         }
         return rights
     }
 
-    private static func rights(
-        _ verbs: [String], _ resource: KubernetesResource, _ namespace: String, _ need: Need = .always,
+    private static func permissions(
+        _ verbs: [String], _ resource: KubernetesResource, _ namespace: String, _ need: Necessity = .always,
         name: String? = nil
-    ) -> [KubernetesRight] {
+    ) -> [KubernetesPermission] {
         verbs.map {
-            KubernetesRight(
+            KubernetesPermission(
                 group: resource.group, resource: resource.rawValue, verb: $0, namespace: namespace, name: name,
-                need: need)
+                necessity: need)
         }
     }
 
     /// Returns YAML with a Role and a RoleBinding for `account` in each namespace.
-    package static func manifest(granting rights: [KubernetesRight], to account: KubernetesAccount) -> String {
+    package static func manifest(granting rights: [KubernetesPermission], to account: KubernetesAccount) -> String {
         rights.map(\.namespace).unique.map { namespace in
             let here = rights.filter { $0.namespace == namespace }
             return role(here, namespace, account)
         }.joined(separator: "---\n")
     }
 
-    private static func role(_ rights: [KubernetesRight], _ namespace: String, _ account: KubernetesAccount) -> String {
-        var rules: [(of: KubernetesRight, verbs: [String])] = []
+    private static func role(_ rights: [KubernetesPermission], _ namespace: String, _ account: KubernetesAccount) -> String {
+        var rules: [(of: KubernetesPermission, verbs: [String])] = []
         for right in rights {
             let index = rules.firstIndex {
                 $0.of.group == right.group && $0.of.resource == right.resource && $0.of.name == right.name

@@ -22,7 +22,7 @@ struct KubernetesServers: Sendable, Hashable {
     }
 
     /// How long to wait after a denial before requesting the list again.
-    static let refusalLasts: Duration = .seconds(600)
+    static let denialRetryInterval: Duration = .seconds(600)
 
     init(service: KubernetesServer, bypasses: Bool) {
         self.service = service
@@ -37,7 +37,7 @@ struct KubernetesServers: Sendable, Hashable {
     }
 
     /// Returns whether the server list is due for a refresh.
-    func isDue(at now: Moment, after age: Duration) -> Bool {
+    func isRefreshDue(at now: Moment, after age: Duration) -> Bool {
         switch bypass {
         case .off: false
         case .on(let since): since.map { now - $0 >= age } ?? true
@@ -46,7 +46,7 @@ struct KubernetesServers: Sendable, Hashable {
     }
 
     /// Replaces the server list. The current server stays in use if it is still listed.
-    mutating func learn(_ addresses: [Address], certificateName: String, startingAt seed: Int, at now: Moment) {
+    mutating func update(_ addresses: [Address], certificateName: String, startingAt seed: Int, at now: Moment) {
         if bypass == .off || addresses.isEmpty { return }
         bypass = .on(since: now)
         let servers = addresses.map { address in
@@ -64,23 +64,23 @@ struct KubernetesServers: Sendable, Hashable {
     }
 
     /// Suspends the bypass because the list cannot be used. Returns true if it was not already suspended.
-    mutating func noteRefusal(at now: Moment) -> Bool {
+    mutating func suspendBypass(at now: Moment) -> Bool {
         let wasKnown = if case .refused = bypass { true } else { false }
-        bypass = .refused(until: now + Self.refusalLasts)
+        bypass = .refused(until: now + Self.denialRetryInterval)
         list = [service]
         current = service
         return !wasKnown
     }
 
     /// Switches to Endpoints, for an API server that has no EndpointSlices.
-    mutating func fallBack() { source = .endpoints }
+    mutating func fallBackToEndpoints() { source = .endpoints }
 
     /// Makes a server that has responded the first one to try.
     mutating func pin(_ server: KubernetesServer) { current = server }
 
     /// Makes a refresh of the list due after no server has responded. The refresh goes through the Service if
     /// necessary.
-    mutating func doubt() { if case .on = bypass { bypass = .on(since: nil) } }
+    mutating func scheduleRefresh() { if case .on = bypass { bypass = .on(since: nil) } }
 
     /// Returns the HTTPS addresses in an Endpoints or EndpointSlice object.
     static func addresses(in json: JSON) -> [Address] {

@@ -6,9 +6,9 @@ import PatroniPorts
 import PatroniSupport
 
 /// Requires an instance that belongs to no group. Its selector matches the objects of all groups.
-extension KubernetesStore: GroupStore {
-    func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster] {
-        try await readFromServer(watched, by: deadline)
+extension KubernetesDCS: CitusGroupReader {
+    func readGroups(by deadline: Moment) async throws(DCSError) -> [Int: Cluster] {
+        try await readFromServer(watchedResources, by: deadline)
         let labels = Set(
             caches.values.flatMap { $0.objects.values.compactMap { $0.labels[KubernetesNames.groupLabel] } })
         return Dictionary(

@@ -8,12 +8,12 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension KubernetesStore {
+extension KubernetesDCS {
     /// The EndpointSlices are rewritten, because another member might have been the leader in the meantime and they
     /// might still point to it.
-    func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
-        forgetRoute()
-        return await leading(.race, by: deadline)
+    func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
+        invalidateRoute()
+        return await claimLeaderLock(.race, by: deadline)
     }
 
     /// An expired record that still names this member can be renewed, because no other member has been the leader
@@ -21,10 +21,10 @@ extension KubernetesStore {
     ///
     /// The status is included in the same write, as in Patroni. This reduces conflicts with other writers of the object
     /// and the number of watch events.
-    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer {
-        guard let status else { return await leading(.renewal, by: deadline) }
-        let outcome = await leading(
-            .renewal, reporting: KubernetesWriting.status(status.over(knownStatus)), by: deadline)
+    func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
+        guard let status else { return await claimLeaderLock(.renewal, by: deadline) }
+        let outcome = await claimLeaderLock(
+            .renewal, reporting: KubernetesAnnotations.status(status.merged(over: cachedStatus)), by: deadline)
         statusVersion = nil
         return outcome
     }
@@ -33,59 +33,59 @@ extension KubernetesStore {
     /// member's leader record.
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
-        await leading(.takeover, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
+    ) async -> LeaderLockResponse {
+        await claimLeaderLock(.takeover, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
     }
 
-    func succeed(
-        _ leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    func takeOver(
+        from leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderLockResponse {
         let written = await writeSuccessors(successors, ifVersion: version, by: deadline)
-        return await leading(.succession(of: leader.text), after: written, by: deadline)
+        return await claimLeaderLock(.succession(of: leader.text), after: written, by: deadline)
     }
 
-    private func leading(_ claim: LeaderClaim, after list: WriteOutcome, by deadline: Moment) async -> LeaderKeyAnswer {
-        forgetRoute()
+    private func claimLeaderLock(_ claim: LeaderClaim, after list: WriteOutcome, by deadline: Moment) async -> LeaderLockResponse {
+        invalidateRoute()
         switch list {
         case .conflict: return .lostTo(nil)
         case .unknown(let failure): return .unknown(failure)
-        case .written: return await leading(claim, by: deadline)
+        case .written: return await claimLeaderLock(claim, by: deadline)
         }
     }
 
     /// Claims the leader lock. During a migration to a Lease there are two locks. The older one is taken first, because
     /// the other members rely on it.
-    private func leading(
+    private func claimLeaderLock(
         _ claim: LeaderClaim, reporting report: [KubernetesEntry] = [], by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    ) async -> LeaderLockResponse {
         if let older = names.olderLock {
-            let outcome = await taking(older, claim, with: report, by: deadline)
+            let outcome = await claimLockObject(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
         // The older lock has already decided the claim. The main lock might not exist yet, so it is acquired as in a
         // leader race.
-        let outcome = await taking(
+        let outcome = await claimLockObject(
             names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
-        if outcome.isHeld { routeIfNeeded() } else { forgetRoute() }
+        if outcome.isHeld { routeIfNeeded() } else { invalidateRoute() }
         return outcome
     }
 
     /// Writes this member's record to one lock object, unless another member holds it. A renewal requires that the
     /// existing record names this member. A takeover replaces any record.
-    private func taking(
-        _ lock: KubernetesPlace, _ claim: LeaderClaim, with report: [KubernetesEntry], by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    private func claimLockObject(
+        _ lock: KubernetesObjectID, _ claim: LeaderClaim, with report: [KubernetesEntry], by deadline: Moment
+    ) async -> LeaderLockResponse {
         var other: String?
-        let outcome = await exchange(lock, by: deadline) { current, isOurs in
-            if isOurs { return .end(.written(nil)) }
-            other = claim.replaces(holder) || holder == member.text ? nil : holder
-            if other != nil { return .end(.conflict) }
+        let outcome = await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
+            if isOwnWrite { return .finish(.written(nil)) }
+            other = claim.replaces(lockHolder) || lockHolder == member.text ? nil : lockHolder
+            if other != nil { return .finish(.conflict) }
             if claim == .renewal, current.flatMap({ LeaderRecord($0.annotations).leader }) != member.text {
-                return .end(.conflict)
+                return .finish(.conflict)
             }
-            var write = record(lock, over: current)
+            var write = leaderRecordWrite(lock, over: current)
             write.annotations += report
-            write.retriesRefusals = true
+            write.retriesForbidden = true
             return .write(write)
         }
         return switch outcome {
@@ -95,7 +95,7 @@ extension KubernetesStore {
         }
     }
 
-    private func record(_ lock: KubernetesPlace, over current: KubernetesObject?) -> KubernetesWrite {
+    private func leaderRecordWrite(_ lock: KubernetesObjectID, over current: KubernetesObject?) -> KubernetesWrite {
         KubernetesWrite(
             place: lock,
             annotations: LeaderRecord.claim(
@@ -106,7 +106,7 @@ extension KubernetesStore {
 
     /// Returns the subsets to write, or nil if they are up to date, the pod's address is unknown, or the lock is not an
     /// Endpoints object.
-    private func subsets(_ lock: KubernetesPlace, over current: KubernetesObject?) -> JSON? {
+    private func subsets(_ lock: KubernetesObjectID, over current: KubernetesObject?) -> JSON? {
         guard lock.resource == .endpoints else { return nil }
         let pod = cached(.pods, member.text)
         guard let ip = settings.podIP ?? pod?.podIP else { return nil }
@@ -119,34 +119,34 @@ extension KubernetesStore {
     /// with empty Endpoints. It triggers an HA cycle immediately, which renews the lock and restores the addresses,
     /// because clients cannot wait for the next one. This happens at most once per second, because a Service with a
     /// selector overwrites the Endpoints repeatedly.
-    func noteMisleading(_ object: KubernetesObject, _ resource: KubernetesResource) {
-        let lock = KubernetesPlace(resource: resource, name: object.name)
-        guard !isControl, resource == .endpoints, lock == names.mainLock || lock == names.olderLock,
+    func detectMisroutedEndpoints(_ object: KubernetesObject, _ resource: KubernetesResource) {
+        let lock = KubernetesObjectID(resource: resource, name: object.name)
+        guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.olderLock,
             LeaderRecord(object.annotations).leader == member.text, subsets(lock, over: object) != nil,
-            misledAt.map({ time.now - $0 >= .seconds(1) }) ?? true
+            lastMisroutedAt.map({ time.now - $0 >= .seconds(1) }) ?? true
         else { return }
-        misledAt = time.now
+        lastMisroutedAt = time.now
         logger.warning("somebody else changed where Endpoints \(object.name) lead to; leading them back here")
-        news.yield(.leader(member))
+        changeContinuation.yield(.leader(member))
     }
 
     /// The older lock is released last, because the other members rely on it.
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
-        await unroute(by: deadline)
-        let outcome = await releasing(names.mainLock, position, by: deadline)
+        await clearRoute(by: deadline)
+        let outcome = await releaseLockObject(names.mainLock, position, by: deadline)
         guard let older = names.olderLock else { return outcome }
-        let other = await releasing(older, position, by: deadline)
+        let other = await releaseLockObject(older, position, by: deadline)
         return outcome.isWritten ? other : outcome
     }
 
-    private func releasing(_ lock: KubernetesPlace, _ position: LSN?, by deadline: Moment) async -> WriteOutcome {
+    private func releaseLockObject(_ lock: KubernetesObjectID, _ position: LSN?, by deadline: Moment) async -> WriteOutcome {
         var annotations = [KubernetesEntry("leader", nil)]
         if let position { annotations.append(KubernetesEntry("optime", String(position.number))) }
-        return await exchange(lock, by: deadline) { found, _ in
+        return await readModifyWrite(lock, by: deadline) { found, _ in
             guard let found, let name = LeaderRecord(found.annotations).leader else {
-                return .end(.written(found?.version))
+                return .finish(.written(found?.version))
             }
-            if name != member.text { return .end(.conflict) }
+            if name != member.text { return .finish(.conflict) }
             var write = KubernetesWrite(place: lock, annotations: annotations)
             if lock.resource == .endpoints, found.subsets?.array?.isEmpty == false { write.subsets = [] }
             return .write(write)
@@ -155,22 +155,22 @@ extension KubernetesStore {
 
     // MARK: Other annotations of the leader object
 
-    private var knownStatus: ClusterStatus {
+    private var cachedStatus: ClusterStatus {
         view.keys[ClusterKey.status].map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
     }
 
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
-        if status.over(knownStatus) == knownStatus, let version = statusVersion ?? lock?.version {
+        if status.merged(over: cachedStatus) == cachedStatus, let version = statusVersion ?? lock?.version {
             return .written(version)
         }
-        let outcome = await writeBesideLock(KubernetesWriting.status(status), by: deadline)
+        let outcome = await annotateLeaderObjects(KubernetesAnnotations.status(status), by: deadline)
         if case .written(let version) = outcome { statusVersion = version } else { statusVersion = nil }
         return outcome
     }
 
     /// Always fails, because major upgrades by the agent are not supported on Kubernetes.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(kind) keeps no plans of upgrades"))
     }
 
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
@@ -178,30 +178,30 @@ extension KubernetesStore {
         if let lock, let text = lock.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {
             return .written(lock.version)
         }
-        return await writeBesideLock([KubernetesEntry("failsafe", value.text())], by: deadline)
+        return await annotateLeaderObjects([KubernetesEntry("failsafe", value.text())], by: deadline)
     }
 
     /// Writes annotations to the leader object. During a migration it writes to both lock objects, because members
     /// might read either.
-    func writeBesideLock(_ annotations: [KubernetesEntry], by deadline: Moment) async -> WriteOutcome {
-        let outcome = await writeBeside(names.mainLock, annotations, by: deadline)
+    func annotateLeaderObjects(_ annotations: [KubernetesEntry], by deadline: Moment) async -> WriteOutcome {
+        let outcome = await annotateLockObject(names.mainLock, annotations, by: deadline)
         guard outcome.isWritten, let older = names.olderLock else { return outcome }
-        let other = await writeBeside(older, annotations, by: deadline)
+        let other = await annotateLockObject(older, annotations, by: deadline)
         return other.isWritten ? outcome : other
     }
 
     /// Annotates one lock object, unless it holds another member's leader record. The leader renews its own record in
     /// the same write, as in Patroni.
-    private func writeBeside(
-        _ lock: KubernetesPlace, _ annotations: [KubernetesEntry], by deadline: Moment
+    private func annotateLockObject(
+        _ lock: KubernetesObjectID, _ annotations: [KubernetesEntry], by deadline: Moment
     ) async -> WriteOutcome {
-        await exchange(lock, by: deadline) { current, isOurs in
-            if isOurs { return .end(.written(current?.version)) }
+        await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
+            if isOwnWrite { return .finish(.written(current?.version)) }
             let name = current.flatMap { LeaderRecord($0.annotations).leader }
-            if let name, name != member.text { return .end(.conflict) }
+            if let name, name != member.text { return .finish(.conflict) }
             var write = KubernetesWrite(place: lock, annotations: annotations)
             if name == member.text {
-                write = record(lock, over: current)
+                write = leaderRecordWrite(lock, over: current)
                 write.annotations += annotations
             }
             return .write(write)

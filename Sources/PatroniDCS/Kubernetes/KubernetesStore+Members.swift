@@ -8,19 +8,19 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension KubernetesStore {
+extension KubernetesDCS {
     /// Writes only if something changed (DCS-157), or while Kubernetes considers this pod lost or terminating. In that
     /// state, other members treat a pod without updates as dead.
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
-        await makeConfigurationService(by: deadline)
-        let isLeader = holder == member.text
-        let labels = podLabels.wanted(for: value, isLeader: isLeader)
+        await ensureConfigurationService(by: deadline)
+        let isLeader = lockHolder == member.text
+        let labels = podLabels.desired(for: value, isLeader: isLeader)
         if isLeader {
             stripStaleLabels()
             routeIfNeeded()
         }
-        let sign = signOfLife()
-        if sign.isEmpty, let pod = cached(.pods, member.text), labels.areIn(pod.labels),
+        let sign = heartbeatIfDue()
+        if sign.isEmpty, let pod = cached(.pods, member.text), labels.areApplied(in: pod.labels),
             let text = pod.annotations["status"], (try? JSON.parse(text)) == .object(value)
         {
             return .written(pod.version)
@@ -32,14 +32,14 @@ extension KubernetesStore {
 
     /// Returns a heartbeat annotation several times per TTL while Kubernetes considers this pod lost or terminating.
     /// Otherwise the pod's own state is sufficient and the result is empty.
-    private func signOfLife() -> [KubernetesEntry] {
-        guard cached(.pods, member.text)?.doubt != nil else {
-            confirmedAt = nil
+    private func heartbeatIfDue() -> [KubernetesEntry] {
+        guard cached(.pods, member.text)?.disruption != nil else {
+            lastHeartbeatAt = nil
             return []
         }
-        if let confirmedAt, time.now - confirmedAt < timings.ttl / 4 { return [] }
-        confirmedAt = time.now
-        return [KubernetesEntry(SilentPods.sign, time.wallTime.iso8601())]
+        if let lastHeartbeatAt, time.now - lastHeartbeatAt < timings.ttl / 4 { return [] }
+        lastHeartbeatAt = time.now
+        return [KubernetesEntry(PodLivenessTracker.heartbeatAnnotation, time.wallTime.iso8601())]
     }
 
     /// Removes the status and the role labels. The pod remains, but it is no longer a member and no Service selects it.
@@ -47,13 +47,13 @@ extension KubernetesStore {
         var labels = [KubernetesEntry(settings.roleLabel, nil)]
         if let name = settings.temporaryRoleLabel { labels.append(KubernetesEntry(name, nil)) }
         if let pod = cached(.pods, member.text), pod.annotations["status"] == nil,
-            labels.areIn(pod.labels)
+            labels.areApplied(in: pod.labels)
         {
             return .written(pod.version)
         }
         return await patchPod(
             member.text, labels: labels,
-            annotations: ["status", SilentPods.sign].map { KubernetesEntry($0, nil) }, by: deadline)
+            annotations: ["status", PodLivenessTracker.heartbeatAnnotation].map { KubernetesEntry($0, nil) }, by: deadline)
     }
 
     private func patchPod(
@@ -63,21 +63,21 @@ extension KubernetesStore {
         let metadata = KubernetesMetadata(
             namespace: namespace, name: name, labels: labels.json, annotations: annotations,
             version: version)
-        let call = KubernetesCall(
+        let call = KubernetesRequest(
             method: .patch, path: KubernetesResource.pods.path(namespace, name), body: ["metadata": metadata.json],
-            expected: [.conflict, .absent])
-        let since = caches[.pods]?.touches ?? 0
-        do throws(StoreFailure) {
+            expected: [.conflict, .notFound])
+        let since = caches[.pods]?.changeCount ?? 0
+        do throws(DCSError) {
             let answer = try await gateway.call(call, by: deadline)
-            if answer.refusal == .conflict { return .conflict }
-            if answer.refusal == .absent {
-                throw StoreFailure(
+            if answer.errorStatus == .conflict { return .conflict }
+            if answer.errorStatus == .notFound {
+                throw DCSError(
                     .protocolViolation,
                     "kubernetes: there is no pod \(name) in the namespace \(namespace): a member's name must be"
                         + " its pod's, and kubernetes.namespace the pod's namespace")
             }
-            let pod = try object(answer)
-            warnOfUnselected(pod)
+            let pod = try decodeObject(answer)
+            warnIfNotSelected(pod)
             confirm(pod, as: .pods, since: since)
             return .written(pod.version)
         } catch {
@@ -86,11 +86,11 @@ extension KubernetesStore {
     }
 
     /// Warns if the pod does not match the cluster's selector, because other members then cannot see it.
-    private func warnOfUnselected(_ pod: KubernetesObject) {
-        guard !hasWarnedOfPod, pod.name == member.text,
+    private func warnIfNotSelected(_ pod: KubernetesObject) {
+        guard !hasWarnedOfMissingLabel, pod.name == member.text,
             let missing = names.labels.first(where: { pod.labels[$0.name] != $0.value })
         else { return }
-        hasWarnedOfPod = true
+        hasWarnedOfMissingLabel = true
         logger.warning(
             "the pod \(pod.name) has no label \(missing.name)=\(missing.value): other members can't see it")
     }
@@ -99,14 +99,14 @@ extension KubernetesStore {
     /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
     private func stripStaleLabels() {
         let stale = caches[.pods]?.objects.values.filter {
-            $0.name != member.text && names.isOurs($0) && !podLabels.stale(in: $0.labels).isEmpty
+            $0.name != member.text && names.belongsToGroup($0) && !podLabels.stale(in: $0.labels).isEmpty
         }
-        guard let stale, !stale.isEmpty, !isStripping else { return }
-        isStripping = true
+        guard let stale, !stale.isEmpty, !isRemovingStaleLabels else { return }
+        isRemovingStaleLabels = true
         let deadline = time.now + .seconds(3)
         Task {
-            defer { isStripping = false }
-            for pod in stale.sorted(by: { $0.name < $1.name }) where holder == member.text {
+            defer { isRemovingStaleLabels = false }
+            for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == member.text {
                 logger.info("taking the leader's label off the pod \(pod.name), which does not lead any more")
                 let outcome = await patchPod(
                     pod.name, labels: podLabels.stale(in: pod.labels), annotations: [], version: pod.version,

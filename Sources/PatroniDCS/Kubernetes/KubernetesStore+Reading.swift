@@ -7,22 +7,22 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension KubernetesStore {
-    func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
-        if !isControl {
+extension KubernetesDCS {
+    func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        if !isControlClient {
             startWatching()
             refreshServers()
         }
-        let stale = watched.filter { isControl || !isFresh($0) }
+        let stale = watchedResources.filter { isControlClient || !isFresh($0) }
         if !stale.isEmpty { try await readFromServer(stale, by: deadline) }
         protectEndpoints()
         return Cluster(keys: view.keys)
     }
 
     /// A list request without a resource version is served by a quorum read from the API server's etcd.
-    func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster {
-        if !isControl { startWatching() }
-        try await readFromServer(watched, by: deadline)
+    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
+        if !isControlClient { startWatching() }
+        try await readFromServer(watchedResources, by: deadline)
         return Cluster(keys: view.keys)
     }
 
@@ -35,69 +35,69 @@ extension KubernetesStore {
 
     /// Returns how long a watch can be idle before its cache is compared with the server. The leader writes once per HA
     /// cycle, whereas pods change only occasionally.
-    private func longestSilence(_ resource: KubernetesResource) -> Duration {
+    private func maximumIdleTime(_ resource: KubernetesResource) -> Duration {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }
 
     private func isFresh(_ resource: KubernetesResource) -> Bool {
-        guard let stream = streams[resource], stream.isOpen, caches[resource]?.isFilled == true,
-            let heardAt = stream.heardAt
+        guard let stream = streams[resource], stream.isOpen, caches[resource]?.isPopulated == true,
+            let heardAt = stream.lastActivity
         else { return false }
-        return time.now - heardAt <= longestSilence(resource)
+        return time.now - heardAt <= maximumIdleTime(resource)
     }
 
-    func readFromServer(_ resources: [KubernetesResource], by deadline: Moment) async throws(StoreFailure) {
-        let questions = resources.map { resource in
-            Task { await Result.of { () async throws(StoreFailure) in try await self.list(resource, by: deadline) } }
+    func readFromServer(_ resources: [KubernetesResource], by deadline: Moment) async throws(DCSError) {
+        let tasks = resources.map { resource in
+            Task { await Result.of { () async throws(DCSError) in try await self.list(resource, by: deadline) } }
         }
-        for question in questions { try await question.value.get() }
+        for task in tasks { try await task.value.get() }
     }
 
     /// Reads all objects of a resource and updates its cache.
-    func list(_ resource: KubernetesResource, by deadline: Moment) async throws(StoreFailure) {
-        let since = caches[resource]?.touches ?? 0
+    func list(_ resource: KubernetesResource, by deadline: Moment) async throws(DCSError) {
+        let since = caches[resource]?.changeCount ?? 0
         let stream = streams[resource]
         let knownVersion = caches[resource]?.version
-        let call = KubernetesCall(
+        let call = KubernetesRequest(
             path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.selector)))
         guard let list = KubernetesList(try await gateway.call(call, by: deadline).json) else {
-            throw StoreFailure(.protocolViolation, "kubernetes: the answer to a list is no list")
+            throw DCSError(.protocolViolation, "kubernetes: the answer to a list is no list")
         }
         let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, since: since)
-        noteChanges()
+        processCacheChanges()
         if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
         guard let stream, let now = streams[resource], now.number == stream.number else { return }
         // The server is reachable again, but the watch is still waiting to reconnect.
-        if now.isCutOff { return restartWatch(resource) }
+        if now.isDisconnected { return restartWatch(resource) }
         guard now.isOpen else { return }
-        if hadNews, stream.isOpen, stream.heardAt != nil {
+        if hadNews, stream.isOpen, stream.lastActivity != nil {
             logger.info("kubernetes: the watch of \(resource.rawValue) missed something, starting it anew")
             restartWatch(resource)
         } else {
-            streams[resource]?.heardAt = time.now
+            streams[resource]?.lastActivity = time.now
         }
     }
 
     /// Reads one object from the server. Returns nil if it does not exist.
-    func look(
-        at place: KubernetesPlace, by deadline: Moment
-    ) async throws(StoreFailure) -> KubernetesObject? {
+    func fetch(
+        _ place: KubernetesObjectID, by deadline: Moment
+    ) async throws(DCSError) -> KubernetesObject? {
         let (resource, name) = (place.resource, place.name)
-        let since = caches[resource]?.touches ?? 0
-        let call = KubernetesCall(path: resource.path(namespace, name), expected: [.absent], retriesRefusals: true)
+        let since = caches[resource]?.changeCount ?? 0
+        let call = KubernetesRequest(path: resource.path(namespace, name), expected: [.notFound], retriesForbidden: true)
         let answer = try await gateway.call(call, by: deadline)
-        if answer.refusal == .absent {
-            caches[resource, default: KubernetesCache()].forget(name)
-            noteChanges()
+        if answer.errorStatus == .notFound {
+            caches[resource, default: KubernetesCache()].evict(name)
+            processCacheChanges()
             return nil
         }
-        let object = try object(answer)
+        let object = try decodeObject(answer)
         confirm(object, as: resource, since: since)
         return cached(resource, name) ?? object
     }
 
-    func object(_ answer: Answered<KubernetesAnswer>) throws(StoreFailure) -> KubernetesObject {
+    func decodeObject(_ answer: RetriedResponse<KubernetesResponse>) throws(DCSError) -> KubernetesObject {
         if let object = KubernetesObject(answer.json) { return object }
-        throw StoreFailure(.protocolViolation, "kubernetes: the answer is no object")
+        throw DCSError(.protocolViolation, "kubernetes: the answer is no object")
     }
 }

@@ -62,14 +62,14 @@ struct LeaderSlice: Sendable {
         let endpoints = stored["endpoints"]?.array ?? []
         if addresses.isEmpty { return endpoints.isEmpty }
         let wanted = body(isNew: false)
-        let labels = KubernetesObject.texts(stored["metadata"]?["labels"])
+        let labels = KubernetesObject.stringEntries(stored["metadata"]?["labels"])
         func describe(_ ports: JSON?) -> [[JSON?]] {
             (ports?.array ?? []).map { [$0["name"] ?? "", $0["port"], $0["protocol"]] }
         }
         return endpoints.count == 1 && endpoints[0]["addresses"] == endpoint["addresses"]
             && endpoints[0]["conditions"]?["ready"]?.bool != false
             && describe(stored["ports"]) == describe(wanted["ports"])
-            && KubernetesObject.texts(wanted["metadata"]?["labels"]).allSatisfy { labels[$0.key] == $0.value }
+            && KubernetesObject.stringEntries(wanted["metadata"]?["labels"]).allSatisfy { labels[$0.key] == $0.value }
     }
 
     private var endpoint: JSONObject {
@@ -87,7 +87,7 @@ struct LeaderSlice: Sendable {
     }
 }
 
-extension KubernetesStore {
+extension KubernetesDCS {
     private var ownAddresses: [String] {
         if let ip = settings.podIP { return [ip] }
         guard let pod = cached(.pods, member.text) else { return [] }
@@ -97,35 +97,35 @@ extension KubernetesStore {
     /// Writes the slices, and then checks them once per HA cycle, because the documented RBAC permissions do not
     /// include watching them. It runs in the background, because lock operations must not wait for it.
     func routeIfNeeded() {
-        guard settings.leaderObject == .lease, routing == nil, !isClosed else { return }
+        guard settings.leaderObject == .lease, routingTask == nil, !isClosed else { return }
         let addresses = ownAddresses
         // If the pod has no address yet, the previous leader's address is still removed.
         if addresses.isEmpty, cached(.pods, member.text) == nil { return }
-        let isRecheck = routed?.addresses == addresses
-        if isRecheck, let last = routed?.at, time.now - last < timings.loopWait / 2 { return }
+        let isRecheck = lastRoute?.addresses == addresses
+        if isRecheck, let last = lastRoute?.at, time.now - last < timings.loopWait / 2 { return }
         let deadline = time.now + .seconds(3)
-        let attempt = routeAttempts
-        routing = Task {
+        let attempt = routeGeneration
+        routingTask = Task {
             let isDone = await self.route(addresses, isRecheck: isRecheck, by: deadline)
-            if attempt == routeAttempts { await clearFormerLock(keeping: addresses, by: deadline) }
-            guard attempt == routeAttempts else { return }
-            if isDone { routed = (addresses, time.now) }
-            routing = nil
+            if attempt == routeGeneration { await clearFormerLock(keeping: addresses, by: deadline) }
+            guard attempt == routeGeneration else { return }
+            if isDone { lastRoute = (addresses, time.now) }
+            routingTask = nil
         }
     }
 
     /// Discards the results of finished and running writes, because they no longer show where the slices point.
-    func forgetRoute() {
-        routeAttempts += 1
-        routed = nil
-        routing = nil
+    func invalidateRoute() {
+        routeGeneration += 1
+        lastRoute = nil
+        routingTask = nil
     }
 
     /// Empties the slices before the lock is released, because the cluster then has no leader.
-    func unroute(by deadline: Moment) async {
-        await routing?.value
-        guard settings.leaderObject == .lease, routed != nil else { return }
-        routed = nil
+    func clearRoute(by deadline: Moment) async {
+        await routingTask?.value
+        guard settings.leaderObject == .lease, lastRoute != nil else { return }
+        lastRoute = nil
         _ = await route([], by: min(deadline, time.now + .seconds(2)))
     }
 
@@ -136,7 +136,7 @@ extension KubernetesStore {
             let slice = LeaderSlice(
                 namespace: namespace, names: names, family: family, addresses: own, ports: settings.ports,
                 pod: cached(.pods, member.text), owner: lock)
-            do throws(StoreFailure) {
+            do throws(DCSError) {
                 if isRecheck { try await repair(slice, by: deadline) } else { try await write(slice, by: deadline) }
             } catch {
                 isDone = false
@@ -146,26 +146,26 @@ extension KubernetesStore {
         return isDone
     }
 
-    private func repair(_ slice: LeaderSlice, by deadline: Moment) async throws(StoreFailure) {
+    private func repair(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
         let name = names.slice(slice.family.rawValue)
-        let call = KubernetesCall(
-            path: KubernetesResource.endpointslices.path(namespace, name), expected: [.absent, .forbidden])
+        let call = KubernetesRequest(
+            path: KubernetesResource.endpointslices.path(namespace, name), expected: [.notFound, .forbidden])
         let stored = try await gateway.call(call, by: deadline)
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
-        if stored.refusal == .forbidden { return try await write(slice, by: deadline) }
-        if stored.isDone ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
+        if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }
+        if stored.isSuccess ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
         // A new leader that the cache does not show yet might have made the change.
-        let current = try await look(at: names.mainLock, by: deadline)
+        let current = try await fetch(names.mainLock, by: deadline)
         guard current.flatMap({ LeaderRecord($0.annotations).leader }) == member.text else { return }
         logger.warning(
-            "EndpointSlice \"\(name)\" was \(stored.isDone ? "changed" : "deleted") by another client; restoring it")
+            "EndpointSlice \"\(name)\" was \(stored.isSuccess ? "changed" : "deleted") by another client; restoring it")
         try await write(slice, by: deadline)
     }
 
     /// After a migration to a Lease, the Endpoints that were the lock can still hold a former leader's address. Kubernetes
     /// mirrors that address into another EndpointSlice of the same Service.
     private func clearFormerLock(keeping addresses: [String], by deadline: Moment) async {
-        let place = KubernetesPlace(resource: .endpoints, name: names.service)
+        let place = KubernetesObjectID(resource: .endpoints, name: names.service)
         guard names.olderLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
         else { return }
         let stored = (former.subsets?.array ?? []).flatMap { $0["addresses"]?.array ?? [] }.compactMap {
@@ -173,7 +173,7 @@ extension KubernetesStore {
         }
         if stored.allSatisfy(addresses.contains) { return }
         logger.warning("removing the address of a former leader from Endpoints \"\(place.name)\"")
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             _ = try await send(
                 KubernetesWrite(place: place, annotations: [], subsets: []), if: .version(former.version), by: deadline)
         } catch {
@@ -181,17 +181,17 @@ extension KubernetesStore {
         }
     }
 
-    private func write(_ slice: LeaderSlice, by deadline: Moment) async throws(StoreFailure) {
+    private func write(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
         let name = names.slice(slice.family.rawValue)
-        var call = KubernetesCall(
+        var call = KubernetesRequest(
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
-            body: slice.body(isNew: false), expected: [.absent])
+            body: slice.body(isNew: false), expected: [.notFound])
         // A family without addresses needs no slice.
-        guard try await gateway.call(call, by: deadline).refusal == .absent, !slice.addresses.isEmpty else { return }
+        guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else { return }
         call.method = .post
         call.path = KubernetesResource.endpointslices.path(namespace)
         call.body = slice.body(isNew: true)
-        if try await gateway.call(call, by: deadline).refusal == .absent {
+        if try await gateway.call(call, by: deadline).errorStatus == .notFound {
             logger.warning("this API server has no discovery.k8s.io/v1: no EndpointSlice leads to the leader")
         }
     }

@@ -9,19 +9,19 @@ import PatroniSupport
 
 /// The changes to write to one object.
 struct KubernetesWrite: Sendable {
-    var place: KubernetesPlace
+    var place: KubernetesObjectID
     var annotations: [KubernetesEntry]
     /// The new subsets of an Endpoints object, or nil to leave them unchanged.
     var subsets: JSON?
     /// The field manager under which the server records the write in `managedFields`, or nil for the default.
     var manager: String?
     /// See ``KubernetesRequest``.
-    var retriesRefusals = false
+    var retriesForbidden = false
 }
 
-extension KubernetesStore {
+extension KubernetesDCS {
     /// The result of one write request.
-    enum Sent: Sendable {
+    enum SendResult: Sendable {
         case done(KubernetesObject)
         /// The object already exists or has a different version. If `wasRepeated` is true, an earlier attempt of this
         /// write might be the cause.
@@ -32,18 +32,18 @@ extension KubernetesStore {
     /// Creates the object if the condition is `absent`, and patches it otherwise.
     func send(
         _ write: KubernetesWrite, if condition: WriteCondition, by deadline: Moment
-    ) async throws(StoreFailure) -> Sent {
+    ) async throws(DCSError) -> SendResult {
         let (resource, isNew) = (write.place.resource, condition == .absent)
-        var call = KubernetesCall(
+        var call = KubernetesRequest(
             method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.place.name),
-            body: body(isNew ? write : makingRoom(write), if: condition),
-            expected: isNew ? [.conflict] : [.conflict, .absent], retriesRefusals: write.retriesRefusals)
+            body: body(isNew ? write : truncatingHistory(write), if: condition),
+            expected: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
         if let manager = write.manager { call.query.add("fieldManager", manager) }
-        let since = caches[resource]?.touches ?? 0
+        let since = caches[resource]?.changeCount ?? 0
         let answer = try await gateway.call(call, by: deadline)
-        if answer.refusal == .conflict { return .conflict(wasRepeated: answer.wasRepeated) }
-        if answer.refusal == .absent { return .absent }
-        let object = try object(answer)
+        if answer.errorStatus == .conflict { return .conflict(wasRepeated: answer.wasRepeated) }
+        if answer.errorStatus == .notFound { return .absent }
+        let object = try decodeObject(answer)
         confirm(object, as: resource, since: since)
         return .done(object)
     }
@@ -64,42 +64,42 @@ extension KubernetesStore {
 
     /// Adds a truncation of an oversized history, written by Patroni or an earlier version, to any other write to its
     /// object. Otherwise the configuration might not fit.
-    private func makingRoom(_ write: KubernetesWrite) -> KubernetesWrite {
-        guard write.place == names.plain(names.configuration), let text = cached(write.place)?.annotations["history"],
-            text.utf8.count > Self.longestHistory * 2, !write.annotations.contains(where: { $0.name == "history" }),
+    private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
+        guard write.place == names.dataObject(names.configuration), let text = cached(write.place)?.annotations["history"],
+            text.utf8.count > Self.maximumHistorySize * 2, !write.annotations.contains(where: { $0.name == "history" }),
             let history = TimelineHistory(stored: text)
         else { return write }
         var write = write
         write.annotations.append(
-            KubernetesEntry("history", history.newest(within: Self.longestHistory).json.text()))
+            KubernetesEntry("history", history.newest(within: Self.maximumHistorySize).json.text()))
         return write
     }
 
     // MARK: Compare-and-swap with retries
 
     /// The next step, chosen from the current state of an object.
-    enum Decision {
+    enum UpdateStep {
         case write(KubernetesWrite)
-        case end(WriteOutcome)
+        case finish(WriteOutcome)
     }
 
     /// Writes an object as `decide` specifies, and rereads it and retries after each conflict. The second argument of
     /// `decide` is true if the object already contains the attempted write, whose response was lost. If `anyVersion` is
     /// true, the write does not require the last seen version.
-    func exchange(
-        _ place: KubernetesPlace, anyVersion: Bool = false, by deadline: Moment,
-        _ decide: (_ found: KubernetesObject?, _ isOurs: Bool) -> Decision
+    func readModifyWrite(
+        _ place: KubernetesObjectID, anyVersion: Bool = false, by deadline: Moment,
+        _ decide: (_ found: KubernetesObject?, _ isOurs: Bool) -> UpdateStep
     ) async -> WriteOutcome {
         var found = cached(place)
-        var isCertain = false
+        var isFromServer = false
         var wasRepeated = false
         var tried: KubernetesWrite?
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             for _ in 0..<5 {
-                let isOurs = wasRepeated && tried?.annotations.areIn(found?.annotations ?? [:]) == true
+                let isOurs = wasRepeated && tried?.annotations.areApplied(in: found?.annotations ?? [:]) == true
                 switch decide(found, isOurs) {
                 // The cache might be slightly stale, so only a decision based on the server's state is final.
-                case .end(let outcome): if isCertain { return outcome }
+                case .finish(let outcome): if isFromServer { return outcome }
                 case .write(let write):
                     tried = write
                     let seen = found.map { anyVersion ? .always : WriteCondition.version($0.version) }
@@ -109,12 +109,12 @@ extension KubernetesStore {
                     case .absent: break
                     }
                 }
-                found = try await look(at: place, by: deadline)
-                isCertain = true
+                found = try await fetch(place, by: deadline)
+                isFromServer = true
             }
         } catch {
             return .unknown(error)
         }
-        return .unknown(StoreFailure(.unavailable, "kubernetes: \(place.name) changes faster than it can be written"))
+        return .unknown(DCSError(.unavailable, "kubernetes: \(place.name) changes faster than it can be written"))
     }
 }

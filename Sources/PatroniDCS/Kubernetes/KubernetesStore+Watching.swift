@@ -17,17 +17,17 @@ struct KubernetesStream: Sendable {
     /// Whether a server has accepted the stream and it has not ended.
     var isOpen = false
     /// When the last message arrived or the cache was last compared with the server.
-    var heardAt: Moment?
+    var lastActivity: Moment?
     /// Whether the server was unreachable and the stream is waiting to reconnect.
-    var isCutOff = false
+    var isDisconnected = false
     /// The server has requested, with `Retry-After`, that no watch be opened before this time.
     var notBefore: Moment?
 
     /// Returns the delay after consecutive failures. It grows because a server that rejects watches or ends them
     /// immediately is overloaded. `jitter`, from 0 to 1, keeps members from reconnecting together.
-    static func pause(failures: Int, chance: Double) -> Duration {
-        let length = Duration.pause(after: failures + 1, first: .milliseconds(20), upTo: .seconds(30))
-        return length - length * Int(chance * 1000) / 3000
+    static func backoff(failures: Int, jitter: Double) -> Duration {
+        let length = Duration.backoff(after: failures + 1, first: .milliseconds(20), upTo: .seconds(30))
+        return length - length * Int(jitter * 1000) / 3000
     }
 }
 
@@ -39,30 +39,30 @@ enum KubernetesEvent: Sendable {
     case bookmark(KeyVersion)
     /// The stream is no longer usable.
     case failed(reason: String, retryAfter: Duration = .zero)
-    case garbage
+    case malformed
 
     init(_ json: JSON) {
         let object = json["object"] ?? .null
         switch json["type"]?.string {
-        case "ADDED", "MODIFIED": self = KubernetesObject(object).map(KubernetesEvent.changed) ?? .garbage
+        case "ADDED", "MODIFIED": self = KubernetesObject(object).map(KubernetesEvent.changed) ?? .malformed
         case "DELETED":
-            self = KubernetesObject(object).map { .removed(name: $0.name, version: $0.version) } ?? .garbage
+            self = KubernetesObject(object).map { .removed(name: $0.name, version: $0.version) } ?? .malformed
         case "BOOKMARK":
             let version = object["metadata"]?["resourceVersion"]?.string
-            self = version.map { .bookmark(KeyVersion($0)) } ?? .garbage
+            self = version.map { .bookmark(KeyVersion($0)) } ?? .malformed
         case "ERROR":
             self = .failed(
                 reason: object["message"]?.string ?? "no reason",
-                retryAfter: KubernetesAnswer.retryDelay(seconds: object["details"]?["retryAfterSeconds"]?.int))
-        default: self = .garbage
+                retryAfter: KubernetesResponse.retryDelay(seconds: object["details"]?["retryAfterSeconds"]?.int))
+        default: self = .malformed
         }
     }
 }
 
-extension KubernetesStore {
+extension KubernetesDCS {
     func startWatching() {
         guard !isClosed else { return }
-        for resource in watched where streams[resource] == nil { startWatch(resource) }
+        for resource in watchedResources where streams[resource] == nil { startWatch(resource) }
     }
 
     func restartWatch(_ resource: KubernetesResource) {
@@ -76,11 +76,11 @@ extension KubernetesStore {
         guard !streams.isEmpty else { return }
         logger.warning(
             "kubernetes: resource versions have decreased, probably because etcd was restored; reloading all objects")
-        for resource in watched {
-            if resource != current { caches[resource]?.loseHistory() }
+        for resource in watchedResources {
+            if resource != current { caches[resource]?.markHistoryLost() }
             restartWatch(resource)
         }
-        news.yield(.missedSome)
+        changeContinuation.yield(.eventsMissed)
     }
 
     private func startWatch(_ resource: KubernetesResource) {
@@ -110,91 +110,91 @@ extension KubernetesStore {
         let began = time.now
         let deadline = began + max(.seconds(1), timings.retryTimeout / 3)
         // The API server's etcd might have been restored during an outage, and a resumed watch would not report that.
-        let needsList = streams[resource]?.isCutOff == true || caches[resource]?.version == nil
-        streams[resource]?.isCutOff = false
-        do throws(StoreFailure) {
+        let needsList = streams[resource]?.isDisconnected == true || caches[resource]?.version == nil
+        streams[resource]?.isDisconnected = false
+        do throws(DCSError) {
             if needsList { try await list(resource, by: deadline) }
             guard isCurrent(resource, number) else { return nil }
-            try await follow(resource, number, from: caches[resource]?.version ?? KeyVersion(0), by: deadline)
+            try await consumeWatch(resource, number, from: caches[resource]?.version ?? KeyVersion(0), by: deadline)
             // A watch that the server ends immediately counts as a failure.
             failures = time.now - began < .seconds(1) ? failures + 1 : 0
         } catch {
             guard isCurrent(resource, number) else { return nil }
             failures += 1
-            streams[resource]?.isCutOff = error.kind == .unreachable
+            streams[resource]?.isDisconnected = error.kind == .unreachable
             if failures == 1, !Task.isCancelled { logger.debug("watch of \(resource.rawValue): \(error)") }
         }
         guard isCurrent(resource, number) else { return nil }
         streams[resource]?.isOpen = false
-        streams[resource]?.heardAt = nil
+        streams[resource]?.lastActivity = nil
         let requested = streams[resource]?.notBefore.map { max(.zero, $0 - time.now) } ?? .zero
         return requested
-            + KubernetesStream.pause(failures: failures, chance: Double(time.now.nanoseconds % 1000) / 1000)
+            + KubernetesStream.backoff(failures: failures, jitter: Double(time.now.nanoseconds % 1000) / 1000)
     }
 
-    private func follow(
+    private func consumeWatch(
         _ resource: KubernetesResource, _ number: Int, from version: KeyVersion, by deadline: Moment
-    ) async throws(StoreFailure) {
-        let call = KubernetesCall(
+    ) async throws(DCSError) {
+        let call = KubernetesRequest(
             path: resource.path(namespace),
             query: KubernetesQuery(
                 ("labelSelector", names.selector), ("watch", "True"), ("resourceVersion", version.text),
                 ("allowWatchBookmarks", "True")))
         let stream = try await gateway.open(call, headBy: deadline)
-        let refusal = KubernetesAnswer(status: stream.status, reason: "a watch was refused")
+        let refusal = KubernetesResponse(status: stream.status, reason: "a watch was refused")
         guard isCurrent(resource, number) else { return }
         if stream.status != 200 {
-            let delay = KubernetesAnswer.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
+            let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
             streams[resource]?.notBefore = time.now + delay
-            if refusal.refusal == .gone { loseHistory(resource) }
+            if refusal.errorStatus == .gone { handleLostHistory(resource) }
             // A proxy reports an API server that is down with 5xx, and so does a server that is behind the requested version.
-            throw stream.status >= 500 ? StoreFailure(.unreachable, refusal.failure.explanation) : refusal.failure
+            throw stream.status >= 500 ? DCSError(.unreachable, refusal.failure.explanation) : refusal.failure
         }
         streams[resource]?.isOpen = true
-        streams[resource]?.heardAt = time.now
+        streams[resource]?.lastActivity = time.now
         var reader = LineReader()
         do throws(HTTPFailure) {
             try await stream.forEach { bytes in
                 for line in reader.feed(bytes) {
                     guard self.isCurrent(resource, number) else { return false }
-                    let event = (try? JSON.parse(line)).map(KubernetesEvent.init) ?? .garbage
-                    if !self.hear(event, of: resource) { return false }
+                    let event = (try? JSON.parse(line)).map(KubernetesEvent.init) ?? .malformed
+                    if !self.handle(event, of: resource) { return false }
                 }
                 return true
             }
         } catch {
-            throw StoreFailure(.unreachable, "kubernetes \(error)")
+            throw DCSError(.unreachable, "kubernetes \(error)")
         }
     }
 
     /// Processes a watch event. Returns false if the stream is no longer usable.
-    private func hear(_ event: KubernetesEvent, of resource: KubernetesResource) -> Bool {
-        streams[resource]?.heardAt = time.now
+    private func handle(_ event: KubernetesEvent, of resource: KubernetesResource) -> Bool {
+        streams[resource]?.lastActivity = time.now
         switch event {
         case .changed(let object):
             caches[resource]?.advance(to: object.version)
-            take(object, as: resource)
-            noteMisleading(object, resource)
+            updateCache(object, as: resource)
+            detectMisroutedEndpoints(object, resource)
         case .removed(let name, let version):
             caches[resource]?.advance(to: version)
-            if caches[resource]?.remove(name, at: version) == true { noteChanges() }
+            if caches[resource]?.remove(name, at: version) == true { processCacheChanges() }
         case .bookmark(let version): caches[resource]?.advance(to: version)
         case .failed(let reason, let retryAfter):
             streams[resource]?.notBefore = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
             // Whatever the reason was, a new list brings the cache up to date.
-            loseHistory(resource)
+            handleLostHistory(resource)
             return false
-        case .garbage:
+        case .malformed:
             logger.warning("kubernetes: the watch of \(resource.rawValue) said something strange")
-            loseHistory(resource)
+            handleLostHistory(resource)
             return false
         }
         return true
     }
 
-    private func loseHistory(_ resource: KubernetesResource) {
-        caches[resource]?.loseHistory()
-        news.yield(.missedSome)
+    private func handleLostHistory(_ resource: KubernetesResource) {
+        caches[resource]?.markHistoryLost()
+        changeContinuation.yield(.eventsMissed)
     }
 }

@@ -8,26 +8,26 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension KubernetesStore {
+extension KubernetesDCS {
     // MARK: Data objects
 
     func write(
         _ object: String, _ annotations: [KubernetesEntry], if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
-        let write = KubernetesWrite(place: names.plain(object), annotations: annotations)
-        if object == names.configuration { await makeConfigurationService(by: deadline) }
+        let write = KubernetesWrite(place: names.dataObject(object), annotations: annotations)
+        if object == names.configuration { await ensureConfigurationService(by: deadline) }
         if condition == .always {
-            return await exchange(write.place, anyVersion: true, by: deadline) { _, _ in .write(write) }
+            return await readModifyWrite(write.place, anyVersion: true, by: deadline) { _, _ in .write(write) }
         }
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             switch try await send(write, if: condition, by: deadline) {
             case .done(let object): return .written(object.version)
             case .absent: return .conflict
             case .conflict(let wasRepeated):
                 // The cache is stale, so the object is always reread. After a lost response, the conflict might be with
                 // this client's own write, in which case its annotations are present (DCS-163).
-                let found = try await look(at: write.place, by: deadline)
-                guard wasRepeated, let found, annotations.areIn(found.annotations) else { return .conflict }
+                let found = try await fetch(write.place, by: deadline)
+                guard wasRepeated, let found, annotations.areApplied(in: found.annotations) else { return .conflict }
                 return .written(found.version)
             }
         } catch {
@@ -39,7 +39,7 @@ extension KubernetesStore {
         _ request: FailoverRequest?, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
         await write(
-            names.failover, KubernetesWriting.failover(request),
+            names.failover, KubernetesAnnotations.failover(request),
             if: version.map(WriteCondition.version) ?? .always, by: deadline)
     }
 
@@ -54,11 +54,11 @@ extension KubernetesStore {
     /// The configuration shares its object with other annotations, so the object can exist without it.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesEntry("config", values.text())
-        return await adding(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
+        return await addAnnotation(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
     }
 
     func writeSync(_ state: SyncState, ifVersion version: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
-        await writeList(KubernetesWriting.sync(state), ifVersion: version, by: deadline)
+        await writeList(KubernetesAnnotations.sync(state), ifVersion: version, by: deadline)
     }
 
     func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
@@ -74,7 +74,7 @@ extension KubernetesStore {
         var annotations = list
         // A write that changes nothing does not create a new version, but the leader rewrites its list in order to get
         // one.
-        if let sync = cached(names.plain(names.sync)), annotations.areIn(sync.annotations) {
+        if let sync = cached(names.dataObject(names.sync)), annotations.areApplied(in: sync.annotations) {
             annotations.append(KubernetesEntry("confirmed", time.wallTime.iso8601()))
         }
         return await write(
@@ -84,9 +84,9 @@ extension KubernetesStore {
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
         -> WriteOutcome
     {
-        let kept = history.newest(within: Self.longestHistory)
-        if kept.rows.count < history.rows.count, !hasToldOfLongHistory {
-            hasToldOfLongHistory = true
+        let kept = history.newest(within: Self.maximumHistorySize)
+        if kept.rows.count < history.rows.count, !hasWarnedOfLongHistory {
+            hasWarnedOfLongHistory = true
             logger.warning(
                 """
                 of the history's \(history.rows.count) timelines the newest \(kept.rows.count) are kept: Kubernetes has no \
@@ -94,16 +94,16 @@ extension KubernetesStore {
                 """)
         }
         let annotation = KubernetesEntry("history", kept.json.text())
-        return await adding(annotation, over: { TimelineHistory(stored: $0) == last }, by: deadline)
+        return await addAnnotation(annotation, over: { TimelineHistory(stored: $0) == last }, by: deadline)
     }
 
     /// The size limit of the history in bytes. An object's annotations are limited to 256 KiB, most of which is
     /// reserved for the configuration.
-    static let longestHistory = 64 << 10
+    static let maximumHistorySize = 64 << 10
 
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesEntry("timeline", String(timeline.rawValue))
-        return await adding(annotation, over: { Timeline(stored: $0) == last }, by: deadline)
+        return await addAnnotation(annotation, over: { Timeline(stored: $0) == last }, by: deadline)
     }
 
     // MARK: Initialize key
@@ -115,8 +115,8 @@ extension KubernetesStore {
 
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome {
         let write = KubernetesWrite(
-            place: names.plain(names.configuration), annotations: [KubernetesEntry("initialize", nil)])
-        do throws(StoreFailure) {
+            place: names.dataObject(names.configuration), annotations: [KubernetesEntry("initialize", nil)])
+        do throws(DCSError) {
             switch try await send(write, if: .always, by: deadline) {
             case .done(let object): return .written(object.version)
             case .absent: return .written(nil)
@@ -129,26 +129,26 @@ extension KubernetesStore {
 
     /// All claims have the same value. If a response was lost, `managedFields` shows which member made the claim.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
-        await adding(KubernetesEntry("initialize", ""), as: claimant, by: deadline) { found, mayBeOurs in
-            if found.writers[claimant]?.contains("initialize") == true { return .written(found.version) }
-            guard mayBeOurs, found.writers.isEmpty else { return .conflict }
-            return .unknown(StoreFailure(.unavailable, "kubernetes: nobody can say who claimed the bootstrap"))
+        await addAnnotation(KubernetesEntry("initialize", ""), as: claimant, by: deadline) { found, mayBeOurs in
+            if found.annotationsByManager[claimant]?.contains("initialize") == true { return .written(found.version) }
+            guard mayBeOurs, found.annotationsByManager.isEmpty else { return .conflict }
+            return .unknown(DCSError(.unavailable, "kubernetes: nobody can say who claimed the bootstrap"))
         }
     }
 
     /// Writes an annotation to the configuration object if it is absent or `isReplaceable` accepts its value. Otherwise
     /// `judge` determines the outcome from the existing annotation.
-    private func adding(
-        _ annotation: KubernetesEntry, over isNothing: (String) -> Bool = { _ in false },
+    private func addAnnotation(
+        _ annotation: KubernetesEntry, over isReplaceable: (String) -> Bool = { _ in false },
         as manager: String? = nil, by deadline: Moment,
         judge: (_ found: KubernetesObject, _ isOurs: Bool) -> WriteOutcome = { $1 ? .written($0.version) : .conflict }
     ) async -> WriteOutcome {
-        await makeConfigurationService(by: deadline)
+        await ensureConfigurationService(by: deadline)
         let write = KubernetesWrite(
-            place: names.plain(names.configuration), annotations: [annotation], manager: manager)
-        return await exchange(write.place, by: deadline) { found, isOurs in
-            if let found, let text = found.annotations[annotation.name], !isNothing(text) {
-                return .end(judge(found, isOurs))
+            place: names.dataObject(names.configuration), annotations: [annotation], manager: manager)
+        return await readModifyWrite(write.place, by: deadline) { found, isOurs in
+            if let found, let text = found.annotations[annotation.name], !isReplaceable(text) {
+                return .finish(judge(found, isOurs))
             }
             return .write(write)
         }
@@ -166,12 +166,12 @@ extension KubernetesStore {
         let exposed = names.endpointsWithoutTraffic.filter { place in
             cached(place).map { $0.annotations[Self.protection.name] == nil } ?? false
         }
-        guard !isControl, !exposed.isEmpty, nextProtection.map({ time.now >= $0 }) ?? true else { return }
+        guard !isControlClient, !exposed.isEmpty, nextProtection.map({ time.now >= $0 }) ?? true else { return }
         nextProtection = time.now + timings.ttl
         let deadline = time.now + timings.retryTimeout
         Task {
             for place in exposed {
-                do throws(StoreFailure) {
+                do throws(DCSError) {
                     _ = try await send(KubernetesWrite(place: place, annotations: []), if: .always, by: deadline)
                 } catch {
                     logger.warning(
@@ -183,14 +183,14 @@ extension KubernetesStore {
 
     /// Creates a headless Service for the configuration object, because Kubernetes deletes Endpoints that have no
     /// Service (DCS-167).
-    func makeConfigurationService(by deadline: Moment) async {
-        guard names.resource == .endpoints, !hasConfigurationService, !isControl else { return }
+    func ensureConfigurationService(by deadline: Moment) async {
+        guard names.resource == .endpoints, !hasConfigurationService, !isControlClient else { return }
         let metadata = KubernetesMetadata(
             namespace: namespace, name: names.configuration, labels: names.labelsJSON)
-        let call = KubernetesCall(
+        let call = KubernetesRequest(
             method: .post, path: KubernetesResource.services.path(namespace),
             body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], expected: [.conflict, .forbidden])
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             _ = try await gateway.call(call, by: deadline)
             hasConfigurationService = true
         } catch {
@@ -200,16 +200,16 @@ extension KubernetesStore {
 
     /// Pods and their annotations are not deleted (DCS-176), nor are the objects of other Citus groups (DCS-202).
     func deleteCluster(by deadline: Moment) async -> WriteOutcome {
-        do throws(StoreFailure) {
-            for resource in Set(watched.filter { $0 != .pods }) {
-                let call = KubernetesCall(
+        do throws(DCSError) {
+            for resource in Set(watchedResources.filter { $0 != .pods }) {
+                let call = KubernetesRequest(
                     method: .delete, path: resource.path(namespace),
-                    query: KubernetesQuery(("labelSelector", names.ownSelector)))
+                    query: KubernetesQuery(("labelSelector", names.groupSelector)))
                 _ = try await gateway.call(call, by: deadline)
-                let gone = caches[resource]?.objects.values.filter { names.isOurs($0) } ?? []
-                for object in gone { caches[resource]?.forget(object.name) }
+                let gone = caches[resource]?.objects.values.filter { names.belongsToGroup($0) } ?? []
+                for object in gone { caches[resource]?.evict(object.name) }
             }
-            noteChanges()
+            processCacheChanges()
             return .written(nil)
         } catch {
             return .unknown(error)
@@ -220,10 +220,10 @@ extension KubernetesStore {
 extension TimelineHistory {
     /// Returns as many of the newest rows as fit into `bytes`.
     func newest(within bytes: Int) -> TimelineHistory {
-        var left = bytes
+        var remaining = bytes
         let kept = rows.reversed().prefix { row in
-            left -= TimelineHistory(rows: [row]).json.text().utf8.count
-            return left >= 0
+            remaining -= TimelineHistory(rows: [row]).json.text().utf8.count
+            return remaining >= 0
         }
         return TimelineHistory(rows: kept.reversed())
     }

@@ -38,8 +38,8 @@ struct KubernetesView: Sendable {
             }
         }
         if let failover {
-            let wish = Self.texts(failover, ["leader", "member", "scheduled_at"])
-            keys[ClusterKey.failover] = StoredKey(value: wish.text(), version: failover.version)
+            let request = Self.texts(failover, ["leader", "member", "scheduled_at"])
+            keys[ClusterKey.failover] = StoredKey(value: request.text(), version: failover.version)
         }
         if let sync {
             let state = Self.texts(sync, ["leader", "quorum", "sync_standby"])
@@ -70,7 +70,7 @@ struct KubernetesView: Sendable {
 }
 
 /// The annotations that are written for each key.
-enum KubernetesWriting {
+enum KubernetesAnnotations {
     /// Fields that are nil are left unchanged, and empty ones are deleted.
     static func status(_ status: ClusterStatus) -> [KubernetesEntry] {
         var out: [KubernetesEntry] = []

@@ -20,9 +20,9 @@ package struct LabelMigration: Sendable {
     }
 
     /// A change to one Service's selector.
-    package struct Turn: Sendable, Hashable {
+    package struct SelectorChange: Sendable, Hashable {
         package var service: String
-        package var removed: String
+        package var removedLabel: String
         package var name: String
         package var value: String
     }
@@ -48,16 +48,16 @@ package struct LabelMigration: Sendable {
     }
 
     /// Returns the selector changes that the step makes to these Services.
-    package func turns(_ step: Step, _ services: [SelectingService]) -> [Turn] {
+    package func selectorChanges(_ step: Step, _ services: [SelectingService]) -> [SelectorChange] {
         services.sorted { $0.name < $1.name }.compactMap { service in
             switch step {
             case .toTemporary:
                 guard let value = service.selector[roleLabel], let role = role(of: value) else { return nil }
-                return Turn(service: service.name, removed: roleLabel, name: temporaryLabel, value: role)
+                return SelectorChange(service: service.name, removedLabel: roleLabel, name: temporaryLabel, value: role)
             case .toRole:
                 guard let value = service.selector[temporaryLabel], let role = role(of: value) else { return nil }
-                return Turn(
-                    service: service.name, removed: temporaryLabel, name: roleLabel,
+                return SelectorChange(
+                    service: service.name, removedLabel: temporaryLabel, name: roleLabel,
                     value: role == "primary" ? leaderValue : followerValue)
             }
         }

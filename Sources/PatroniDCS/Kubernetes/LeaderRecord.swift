@@ -53,7 +53,7 @@ struct ObservedLeader: Sendable, Hashable {
     }
 
     /// Returns the time at which the lock expires, or nil if it has no holder.
-    func end(ttl fallback: Duration) -> Moment? {
+    func expiry(ttl fallback: Duration) -> Moment? {
         guard record.leader != nil, let since else { return nil }
         let seconds = record.ttl.flatMap { Int64($0) } ?? 0
         return since + (seconds > 0 && seconds < 1_000_000 ? .seconds(seconds) : fallback)
@@ -61,7 +61,7 @@ struct ObservedLeader: Sendable, Hashable {
 
     /// Returns the leader, or nil if there is none or the record has expired.
     func holder(at now: Moment, ttl: Duration) -> String? {
-        guard let end = end(ttl: ttl), now <= end else { return nil }
+        guard let end = expiry(ttl: ttl), now <= end else { return nil }
         return record.leader
     }
 }

@@ -4,9 +4,9 @@
 import PatroniSupport
 
 /// The reason why a pod might be dead.
-enum PodDoubt: Sendable, Hashable {
+enum PodDisruption: Sendable, Hashable {
     /// Its containers have terminated and will never be restarted.
-    case ended
+    case terminated
     /// The kubelet on its node is not responding. The agent might still be running.
     case lostNode
     /// The pod was deleted and must be gone by `end`, which is `grace` after the deletion.
@@ -15,7 +15,7 @@ enum PodDoubt: Sendable, Hashable {
     init?(_ pod: JSON) {
         let status = pod["status"]
         if ["Succeeded", "Failed"].contains(status?["phase"]?.string) {
-            self = .ended
+            self = .terminated
         } else if let time = pod["metadata"]?["deletionTimestamp"], time.string != nil {
             let grace = pod["metadata"]?["deletionGracePeriodSeconds"]?.int ?? 30
             self = .deleted(grace: .seconds(min(max(0, grace), 86400)), end: time.wallTime)
@@ -39,9 +39,9 @@ enum PodDoubt: Sendable, Hashable {
 
     /// Returns whether the pod is dead, judging by a single read, which cannot show how long it has gone without
     /// updates.
-    func isOver(at time: WallTime, ttl: Duration) -> Bool {
+    func isDead(at time: WallTime, ttl: Duration) -> Bool {
         switch self {
-        case .ended: true
+        case .terminated: true
         case .lostNode: false
         case .deleted(_, let end): end.map { time - $0 > ttl } ?? false
         }
@@ -50,36 +50,36 @@ enum PodDoubt: Sendable, Hashable {
 
 /// Tracks when the agents of disrupted pods last wrote. Such an agent keeps writing heartbeats, and it remains a member
 /// for as long as it does.
-struct SilentPods: Sendable {
-    private struct Sighting: Sendable, Hashable {
-        var doubt: PodDoubt
+struct PodLivenessTracker: Sendable {
+    private struct LastUpdate: Sendable, Hashable {
+        var disruption: PodDisruption
         /// The annotation values that the agent last wrote.
-        var words: [String?]
+        var annotationValues: [String?]
         var since: Moment
     }
 
-    private var sightings: [String: Sighting] = [:]
+    private var lastUpdates: [String: LastUpdate] = [:]
 
     /// The annotation with which an agent shows that it is alive when nothing else has changed.
-    static let sign = "confirmed"
+    static let heartbeatAnnotation = "confirmed"
 
-    mutating func look(at pods: some Sequence<KubernetesObject>, at now: Moment) {
-        var seen: [String: Sighting] = [:]
+    mutating func observe(_ pods: some Sequence<KubernetesObject>, at now: Moment) {
+        var seen: [String: LastUpdate] = [:]
         for pod in pods {
-            guard let doubt = pod.doubt else { continue }
-            let words = [pod.annotations["status"], pod.annotations[Self.sign]]
-            let last = sightings[pod.name]
-            let since = last?.words == words && last?.doubt == doubt ? last?.since : nil
-            seen[pod.name] = Sighting(doubt: doubt, words: words, since: since ?? now)
+            guard let doubt = pod.disruption else { continue }
+            let words = [pod.annotations["status"], pod.annotations[Self.heartbeatAnnotation]]
+            let last = lastUpdates[pod.name]
+            let since = last?.annotationValues == words && last?.disruption == doubt ? last?.since : nil
+            seen[pod.name] = LastUpdate(disruption: doubt, annotationValues: words, since: since ?? now)
         }
-        sightings = seen
+        lastUpdates = seen
     }
 
     /// Returns true once a member key attached to a session would have expired.
-    func isGone(_ name: String, at now: Moment, ttl: Duration) -> Bool {
-        guard let sighting = sightings[name] else { return false }
-        return switch sighting.doubt {
-        case .ended: true
+    func hasExpired(_ name: String, at now: Moment, ttl: Duration) -> Bool {
+        guard let sighting = lastUpdates[name] else { return false }
+        return switch sighting.disruption {
+        case .terminated: true
         case .lostNode: now - sighting.since > ttl
         case .deleted(let grace, _): now - sighting.since > grace + ttl
         }

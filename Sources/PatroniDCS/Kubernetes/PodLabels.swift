@@ -10,7 +10,7 @@ struct PodLabels: Sendable {
 
     /// Returns the labels for a member with the status `member`. The lock holder is labelled as the leader, regardless
     /// of the state of PostgreSQL.
-    func wanted(for member: JSONObject, isLeader: Bool) -> [KubernetesEntry] {
+    func desired(for member: JSONObject, isLeader: Bool) -> [KubernetesEntry] {
         let state = member["state"]?.string
         let role = member["role"]?.string
         var label: String?
@@ -24,13 +24,13 @@ struct PodLabels: Sendable {
             label = role == MemberRole.replica.rawValue ? settings.followerLabelValue : role
             temporary = role
         }
-        var wishes = [KubernetesEntry(settings.roleLabel, label)]
-        if let name = settings.temporaryRoleLabel { wishes.append(KubernetesEntry(name, temporary)) }
-        let isBeingMade = state.map { Self.bootstrapStates.contains($0) } ?? false
+        var entries = [KubernetesEntry(settings.roleLabel, label)]
+        if let name = settings.temporaryRoleLabel { entries.append(KubernetesEntry(name, temporary)) }
+        let isBootstrapping = state.map { Self.bootstrapStates.contains($0) } ?? false
         for bootstrap in settings.bootstrapLabels {
-            wishes.append(KubernetesEntry(bootstrap.name, isBeingMade ? bootstrap.value : nil))
+            entries.append(KubernetesEntry(bootstrap.name, isBootstrapping ? bootstrap.value : nil))
         }
-        return wishes
+        return entries
     }
 
     private static let bootstrapStates: Set<String> = Set(
@@ -41,14 +41,14 @@ struct PodLabels: Sendable {
     /// Returns the leader labels to remove from the pod of a member that is not the leader, whose own agent might be
     /// dead. The result is empty if there are none.
     func stale(in labels: [String: String]) -> [KubernetesEntry] {
-        var wishes: [KubernetesEntry] = []
+        var entries: [KubernetesEntry] = []
         let leaders = [settings.leaderLabelValue, settings.standbyLeaderLabelValue]
         if let value = labels[settings.roleLabel], leaders.contains(value), value != settings.followerLabelValue {
-            wishes.append(KubernetesEntry(settings.roleLabel, nil))
+            entries.append(KubernetesEntry(settings.roleLabel, nil))
         }
         if let name = settings.temporaryRoleLabel, labels[name] == MemberRole.primary.rawValue {
-            wishes.append(KubernetesEntry(name, nil))
+            entries.append(KubernetesEntry(name, nil))
         }
-        return wishes
+        return entries
     }
 }

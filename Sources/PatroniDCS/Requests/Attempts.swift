@@ -6,83 +6,83 @@ import PatroniDCSCore
 import PatroniSupport
 
 /// Retries in rounds that try each server once, with growing delays between rounds (DCS-055).
-struct Attempts<Server: Sendable>: Sendable {
+struct RetrySchedule<Server: Sendable>: Sendable {
     enum Step: Sendable {
         /// Start a round with the servers that are found by this time. The remaining time is reserved for the requests.
         case findServers(by: Moment)
-        case ask(Server, until: Moment)
+        case send(Server, until: Moment)
         /// No server responded in this round. Members add jitter to the delay, so that they do not all retry at once.
         case wait(Duration, atLeast: Duration)
         /// Stop retrying. The failure is nil if there was no time for even one attempt.
-        case giveUp(StoreFailure?)
+        case giveUp(DCSError?)
     }
 
-    private let tries: [Int]
+    private let attemptsPerServer: [Int]
     private let isUrgent: Bool
     private let deadline: Moment
     /// The servers that have not been tried in this round, or nil before the round starts.
-    private var left: ArraySlice<Server>?
+    private var remainingServers: ArraySlice<Server>?
     /// The timeout for each server in this round.
-    private var share: Duration = .zero
+    private var attemptTimeout: Duration = .zero
     private(set) var failedRounds = 0
     /// Whether an attempt that received no response might have been applied.
-    private(set) var mayHaveHappened = false
-    private var refusal: StoreFailure?
-    private var failure: StoreFailure?
+    private(set) var mightHaveBeenApplied = false
+    private var permanentFailure: DCSError?
+    private var failure: DCSError?
     /// Whether the last attempt had so little time that its failure is no evidence about the server.
     private var isCutShort = false
-    private var askedWait: Duration = .zero
+    private var requestedDelay: Duration = .zero
 
     /// `tries` gives the number of attempts per server that must fit before the deadline, for one server, two servers,
     /// and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up the whole
     /// timeout.
-    init(tries: [Int], isUrgent: Bool = true, by deadline: Moment) {
-        (self.tries, self.isUrgent, self.deadline) = (tries, isUrgent, deadline)
+    init(attemptsPerServer: [Int], isUrgent: Bool = true, by deadline: Moment) {
+        (self.attemptsPerServer, self.isUrgent, self.deadline) = (attemptsPerServer, isUrgent, deadline)
     }
 
     mutating func next(at now: Moment, isCancelled: Bool = false) -> Step {
-        if let refusal { return .giveUp(refusal) }
-        if left?.isEmpty == true {
-            left = nil
+        if let permanentFailure { return .giveUp(permanentFailure) }
+        if remainingServers?.isEmpty == true {
+            remainingServers = nil
             failedRounds += 1
-            defer { askedWait = .zero }
+            defer { requestedDelay = .zero }
             // Half of the remaining time is reserved for more attempts, whatever delay a busy server requests, because
             // a lease might expire at the deadline.
             return .wait(
-                .pause(after: failedRounds, isUrgent: isUrgent), atLeast: min(askedWait, (deadline - now) / 2))
+                .backoff(after: failedRounds, isUrgent: isUrgent), atLeast: min(requestedDelay, (deadline - now) / 2))
         }
         if now >= deadline || isCancelled { return .giveUp(failure) }
-        guard let server = left?.popFirst() else {
+        guard let server = remainingServers?.popFirst() else {
             isCutShort = false
             return .findServers(by: now + (deadline - now) / 2)
         }
-        let end = min(deadline, now + share)
+        let end = min(deadline, now + attemptTimeout)
         isCutShort = end - now < .milliseconds(500)
-        return .ask(server, until: end)
+        return .send(server, until: end)
     }
 
-    mutating func begin(_ servers: [Server], at now: Moment) {
-        left = servers[...]
+    mutating func beginRound(_ servers: [Server], at now: Moment) {
+        remainingServers = servers[...]
         let count = max(1, servers.count)
-        share = max(.seconds(1), (deadline - now) / (count * tries[min(count, tries.count) - 1]))
+        attemptTimeout = max(.seconds(1), (deadline - now) / (count * attemptsPerServer[min(count, attemptsPerServer.count) - 1]))
     }
 
     /// Records the failure of the last step.
-    mutating func note(_ problem: RequestFailure) {
+    mutating func record(_ problem: RequestFailure) {
         // If no server was found, the round is over.
-        left = left ?? []
+        remainingServers = remainingServers ?? []
         switch problem {
-        case .refused(let failure): refusal = failure
-        case .notDone(let failure, let wait): note(failure, wait)
+        case .refused(let failure): permanentFailure = failure
+        case .notApplied(let failure, let wait): record(failure, wait)
         case .unknown(let failure, let wait):
-            mayHaveHappened = true
-            note(failure, wait)
+            mightHaveBeenApplied = true
+            record(failure, wait)
         }
     }
 
-    private mutating func note(_ failure: StoreFailure, _ wait: Duration?) {
+    private mutating func record(_ failure: DCSError, _ wait: Duration?) {
         // An attempt that was cut short must not hide an earlier, more informative failure.
         if !isCutShort || self.failure == nil { self.failure = failure }
-        askedWait = wait ?? .zero
+        requestedDelay = wait ?? .zero
     }
 }

@@ -1,25 +1,25 @@
 // Splits a streaming response into lines. etcd and Kubernetes send one JSON document per line.
 
 struct LineReader: Sendable {
-    private var rest: [UInt8] = []
+    private var buffer: [UInt8] = []
     /// The maximum line length. No DCS accepts objects larger than 1.5 MiB.
     private static let limit = 8 << 20
 
     /// Returns the complete, non-empty lines. Data that exceeds the limit is returned as it is, and the caller rejects
     /// it as malformed.
     mutating func feed(_ bytes: [UInt8]) -> [[UInt8]] {
-        rest += bytes
+        buffer += bytes
         var lines: [[UInt8]] = []
-        while let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
-            if end > 0 { lines.append(Array(rest[..<end])) }
-            rest.removeSubrange(...end)
+        while let end = buffer.firstIndex(of: UInt8(ascii: "\n")) {
+            if end > 0 { lines.append(Array(buffer[..<end])) }
+            buffer.removeSubrange(...end)
         }
-        return rest.count > Self.limit ? lines + finish() : lines
+        return buffer.count > Self.limit ? lines + finish() : lines
     }
 
     /// Returns the last line if it has no trailing newline.
     mutating func finish() -> [[UInt8]] {
-        defer { rest = [] }
-        return rest.isEmpty ? [] : [rest]
+        defer { buffer = [] }
+        return buffer.isEmpty ? [] : [buffer]
     }
 }

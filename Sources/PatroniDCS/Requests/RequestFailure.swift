@@ -6,7 +6,7 @@ import PatroniHTTP
 
 /// A definite response: the server either applied the request or reported a failed condition.
 @dynamicMemberLookup
-struct Answered<Answer: Sendable>: Sendable {
+struct RetriedResponse<Answer: Sendable>: Sendable {
     var value: Answer
     /// Whether an earlier attempt of the same request might have been applied and might explain this response.
     var wasRepeated: Bool
@@ -18,22 +18,22 @@ struct Answered<Answer: Sendable>: Sendable {
 enum RequestFailure: Error, Sendable {
     /// The request was not applied and retrying is useless, as with a wrong password, a missing permission or an
     /// invalid request.
-    case refused(StoreFailure)
+    case refused(DCSError)
     /// The request was not applied. Another server or a later attempt might succeed. `after` is the delay that the
     /// server requested.
-    case notDone(StoreFailure, after: Duration? = nil)
+    case notApplied(DCSError, after: Duration? = nil)
     /// The request might have been applied. The response was lost or inconclusive.
-    case unknown(StoreFailure, after: Duration? = nil)
+    case unknown(DCSError, after: Duration? = nil)
 
     /// Converts a network failure. `prefix` names the DCS, and the server if the failure does not.
     init(_ prefix: String, _ failure: HTTPFailure) {
-        let told = StoreFailure(.unreachable, "\(prefix) \(failure)")
-        self = failure.wasNotSent ? .notDone(told) : .unknown(told)
+        let converted = DCSError(.unreachable, "\(prefix) \(failure)")
+        self = failure.wasNotSent ? .notApplied(converted) : .unknown(converted)
     }
 
-    var failure: StoreFailure {
+    var failure: DCSError {
         switch self {
-        case .refused(let failure), .notDone(let failure, _), .unknown(let failure, _): failure
+        case .refused(let failure), .notApplied(let failure, _), .unknown(let failure, _): failure
         }
     }
 }

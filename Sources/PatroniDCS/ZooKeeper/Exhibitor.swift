@@ -13,14 +13,14 @@ actor Exhibitor {
     private let logger: Logger
     private let http: HTTPTransport
     /// The servers from the last response.
-    private var known: [Endpoint] = []
-    private var nextLook: Moment?
-    private var isAsking = false
+    private var knownServers: [Endpoint] = []
+    private var nextPoll: Moment?
+    private var isPolling = false
 
     /// The timeout for each Exhibitor host.
-    private static let patience: Duration = .seconds(3.1)
+    private static let timeout: Duration = .seconds(3.1)
     /// The delay after a round in which no host responded.
-    private static let pause: Duration = .seconds(5)
+    private static let retryDelay: Duration = .seconds(5)
 
     init(_ settings: ExhibitorSettings, time: any TimeSource, logger: Logger) throws(HTTPFailure) {
         self.settings = settings
@@ -32,31 +32,31 @@ actor Exhibitor {
     /// Returns immediately if any servers are known, and polls in the background. Returns nil if Exhibitor has never
     /// responded.
     func servers(by deadline: Moment) async -> [Endpoint]? {
-        if nextLook.map({ time.now >= $0 }) ?? true, !isAsking {
-            isAsking = true
-            Task { await look() }
+        if nextPoll.map({ time.now >= $0 }) ?? true, !isPolling {
+            isPolling = true
+            Task { await poll() }
         }
-        while known.isEmpty, isAsking, time.now < deadline { await time.sleep(until: time.now + .milliseconds(10)) }
-        return known.isEmpty ? nil : known
+        while knownServers.isEmpty, isPolling, time.now < deadline { await time.sleep(until: time.now + .milliseconds(10)) }
+        return knownServers.isEmpty ? nil : knownServers
     }
 
-    private func look() async {
-        defer { isAsking = false }
+    private func poll() async {
+        defer { isPolling = false }
         // Exhibitor runs on every ZooKeeper host, so the discovered hosts might be available when the configured ones
         // are not.
-        var hosts = known.map(\.host)
+        var hosts = knownServers.map(\.host)
         hosts += settings.hosts.filter { !hosts.contains($0) }
         for host in hosts {
             let url = "http://\(Endpoint(host: host, port: settings.port))/exhibitor/v1/cluster/list"
-            guard let answer = try? await http.send(HTTPRequest(.get, url), by: time.now + Self.patience),
+            guard let answer = try? await http.send(HTTPRequest(.get, url), by: time.now + Self.timeout),
                 let json = answer.json, let port = json["port"]?.int,
                 let names = json["servers"]?.array?.compactMap(\.string), !names.isEmpty
             else { continue }
-            known = names.sorted().map { Endpoint(host: $0, port: Int(port)) }
-            nextLook = time.now + settings.pollInterval
+            knownServers = names.sorted().map { Endpoint(host: $0, port: Int(port)) }
+            nextPoll = time.now + settings.pollInterval
             return
         }
         logger.warning("exhibitor: no answer from \(hosts.joined(separator: ", ")) on port \(settings.port)")
-        nextLook = time.now + min(Self.pause, settings.pollInterval)
+        nextPoll = time.now + min(Self.retryDelay, settings.pollInterval)
     }
 }

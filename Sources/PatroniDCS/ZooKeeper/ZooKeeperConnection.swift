@@ -19,11 +19,11 @@ struct ZooKeeperSession: Sendable, Hashable {
 
 final class ZooKeeperConnection: Sendable {
     let session: ZooKeeperSession
-    private let line: ZooKeeperLine
+    private let channel: ZooKeeperChannel
     private let settings: ZooKeeperSettings
 
-    private init(_ line: ZooKeeperLine, _ session: ZooKeeperSession, _ settings: ZooKeeperSettings) {
-        self.line = line
+    private init(_ channel: ZooKeeperChannel, _ session: ZooKeeperSession, _ settings: ZooKeeperSettings) {
+        self.channel = channel
         self.session = session
         self.settings = settings
     }
@@ -32,7 +32,7 @@ final class ZooKeeperConnection: Sendable {
     ///
     /// The ZooKeeper leader is informed before the response is sent, and it measures the TTL from that time.
     static func open(
-        _ line: ZooKeeperLine, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
+        _ line: ZooKeeperChannel, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
         by deadline: Moment
     ) async throws(RequestFailure) -> ZooKeeperConnection? {
         var hello = RecordWriter()
@@ -45,25 +45,25 @@ final class ZooKeeperConnection: Sendable {
         hello.data(session?.password ?? [UInt8](repeating: 0, count: 16))
         // Disable read-only mode, because a server that has lost quorum is of no use.
         hello.flag(false)
-        let message = try await line.ask([hello.bytes], by: deadline)[0]
+        let message = try await line.exchange([hello.bytes], by: deadline)[0]
         let granted: ZooKeeperSession
         do throws(RecordError) {
             var answer = RecordReader(message)
             _ = try answer.int()
             let validity = Duration.milliseconds(Int64(try answer.int()))
             granted = ZooKeeperSession(number: try answer.long(), password: try answer.data(), validity: validity)
-        } catch { throw line.nonsense }
+        } catch { throw line.malformedResponse }
         if granted.validity <= .zero {
             line.close()
             return nil
         }
         let connection = ZooKeeperConnection(line, granted, settings)
-        try await connection.logIn(by: deadline)
+        try await connection.authenticate(by: deadline)
         return connection
     }
 
-    private func logIn(by deadline: Moment) async throws(RequestFailure) {
-        for login in settings.logins {
+    private func authenticate(by deadline: Moment) async throws(RequestFailure) {
+        for login in settings.authData {
             var request = RecordWriter()
             // The fixed request ID and the opcode of an authentication request.
             request.int(-4)
@@ -71,52 +71,52 @@ final class ZooKeeperConnection: Sendable {
             request.int(0)
             request.text(login.scheme)
             request.text(login.secret)
-            let message = try await line.ask([request.bytes], by: deadline)[0]
+            let message = try await channel.exchange([request.bytes], by: deadline)[0]
             let error: Int32
             do throws(RecordError) {
-                error = try ZooKeeperRequest.leave.read(message).error
-            } catch { throw line.nonsense }
+                error = try ZooKeeperRequest.closeSession.read(message).error
+            } catch { throw channel.malformedResponse }
             if error != 0 {
                 throw .refused(
-                    StoreFailure(.denied, "zookeeper \(line.server): it refuses auth_data of '\(login.scheme)'"))
+                    DCSError(.denied, "zookeeper \(channel.server): it refuses auth_data of '\(login.scheme)'"))
             }
         }
     }
 
-    var hasEnded: Bool { line.hasEnded }
-    var isQuiet: Bool { line.isQuiet }
+    var hasEnded: Bool { channel.hasEnded }
+    var isIdle: Bool { channel.isIdle }
     /// Yields when a watched node changes. The stream ends with the connection.
-    var events: AsyncStream<Void> { line.events }
+    var events: AsyncStream<Void> { channel.events }
 
     /// Returns successful responses and errors about a node's existence or version. Throws all other errors.
-    func ask(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperAnswer] {
+    func send(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperResponse] {
         let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.grants) }
-        var answers: [ZooKeeperAnswer] = []
-        for (request, message) in zip(requests, try await line.ask(messages, by: deadline)) {
-            do throws(RecordError) { answers.append(try request.read(message)) } catch { throw line.nonsense }
+        var answers: [ZooKeeperResponse] = []
+        for (request, message) in zip(requests, try await channel.exchange(messages, by: deadline)) {
+            do throws(RecordError) { answers.append(try request.read(message)) } catch { throw channel.malformedResponse }
         }
         for answer in answers where answer.error != 0 {
             switch ZooKeeperError(rawValue: answer.error) {
             case .noNode, .wrongVersion, .exists, .notEmpty: break
             case .denied, .unknownLogin:
                 throw .refused(
-                    StoreFailure(
-                        .denied, "zookeeper \(line.server): it refuses us: check auth_data, cert and set_acls"))
+                    DCSError(
+                        .denied, "zookeeper \(channel.server): it refuses us: check auth_data, cert and set_acls"))
             // The next connection determines the state of the session.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
-                line.close()
-                throw .notDone(StoreFailure(.unavailable, "zookeeper \(line.server): error \(answer.error)"))
+                channel.close()
+                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(answer.error)"))
             }
         }
         return answers
     }
 
     /// Closes the connection and leaves the session open.
-    func close() { line.close() }
+    func close() { channel.close() }
 
     /// Ends the session and closes the connection.
-    func leave(by deadline: Moment) async {
-        _ = try? await ask([.leave], by: deadline)
-        line.close()
+    func closeSession(by deadline: Moment) async {
+        _ = try? await send([.closeSession], by: deadline)
+        channel.close()
     }
 }

@@ -11,9 +11,9 @@ import PatroniSupport
 
 /// All requests share the connection that holds the session. The server is therefore chosen by ``open(by:)`` from
 /// `serverIndex`, not by the retry loop.
-actor ZooKeeperGateway: StoreGateway {
+actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
-    static let tries = [2]
+    static let attemptsPerServer = [2]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     private let settings: ZooKeeperSettings
@@ -21,13 +21,13 @@ actor ZooKeeperGateway: StoreGateway {
     private let exhibitor: Exhibitor?
     private var servers: [Endpoint]
     /// Selects the server. It is incremented when the server fails.
-    private var position: Int
+    private var serverIndex: Int
     private var current: Endpoint?
     private(set) var generation = 0
 
     private var connection: ZooKeeperConnection?
     private var session: ZooKeeperSession?
-    private var ttl = StoreTimings().ttl
+    private var ttl = DCSTimings().ttl
     /// Whether keys might be attached to the session. It must then outlive this process, which might be restarting.
     private var isSessionKept = false
     private var isOpening = false
@@ -38,7 +38,7 @@ actor ZooKeeperGateway: StoreGateway {
         self.logger = logger
         connector = try MessageConnector(tls: settings.usesTLS ? settings.tls : nil)
         // Members start with different servers, so that they do not all depend on the first one.
-        position = Int(seed.magnitude % 1000)
+        serverIndex = Int(seed.magnitude % 1000)
         switch settings.servers {
         case .listed(let endpoints): (servers, exhibitor) = (endpoints, nil)
         case .exhibitor(let settings): (servers, exhibitor) = ([], try Exhibitor(settings, time: time, logger: logger))
@@ -48,11 +48,11 @@ actor ZooKeeperGateway: StoreGateway {
     // MARK: Sessions
 
     /// Creates a new session. Keys attached to the previous one remain until it expires.
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
-        try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
-            try await takeTurn(by: end)
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
+        try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
+            try await acquireConnectionLock(by: end)
             defer { isOpening = false }
-            if !isSessionKept { await connection?.leave(by: end) }
+            if !isSessionKept { await connection?.closeSession(by: end) }
             (session, self.ttl, isSessionKept) = (nil, ttl, true)
             let granted = try await open(by: end).session
             return SessionGrant(id: granted.id, validity: granted.validity, revision: nil)
@@ -64,13 +64,13 @@ actor ZooKeeperGateway: StoreGateway {
     /// the leader might expire a session that this client considers valid.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant? {
-        try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
-            try await takeTurn(by: end)
+    ) async throws(DCSError) -> SessionGrant? {
+        try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
+            try await acquireConnectionLock(by: end)
             defer { isOpening = false }
             // Requests still pending on the old connection would receive no response.
-            let patience = time.now + (end - time.now) / 4
-            while let connection, !connection.isQuiet, time.now < patience {
+            let drainDeadline = time.now + (end - time.now) / 4
+            while let connection, !connection.isIdle, time.now < drainDeadline {
                 await time.sleep(until: time.now + .milliseconds(1))
             }
             guard session?.id == id else { return nil }
@@ -82,11 +82,11 @@ actor ZooKeeperGateway: StoreGateway {
     // MARK: Requests
 
     /// Sends requests. The result is nil if `session`, in which they had to be sent, has expired.
-    func ask(
+    func send(
         _ requests: [ZooKeeperRequest], in session: String? = nil, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> Answered<[ZooKeeperAnswer]?> {
-        try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
-            try await takeTurn(by: end)
+    ) async throws(DCSError) -> RetriedResponse<[ZooKeeperResponse]?> {
+        try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
+            try await acquireConnectionLock(by: end)
             let connection: ZooKeeperConnection
             do {
                 defer { isOpening = false }
@@ -97,24 +97,24 @@ actor ZooKeeperGateway: StoreGateway {
                 }
             }
             if let session, connection.session.id != session { return nil }
-            return try await connection.ask(requests, by: end)
+            return try await connection.send(requests, by: end)
         }
     }
 
     /// Opens a connection with a separate session, to which no key is attached. `attempt` selects the server.
-    func another(attempt: Int, by deadline: Moment) async throws(StoreFailure) -> ZooKeeperConnection {
+    func openSeparateConnection(attempt: Int, by deadline: Moment) async throws(DCSError) -> ZooKeeperConnection {
         do throws(RequestFailure) {
-            let servers = try await candidates(isAgain: false, by: deadline)
-            let server = servers[(position + attempt) % servers.count]
-            let line = try await ZooKeeperLine.open(to: server, connector, by: deadline, time: time)
+            let servers = try await candidates(isRetry: false, by: deadline)
+            let server = servers[(serverIndex + attempt) % servers.count]
+            let line = try await ZooKeeperChannel.open(to: server, connector, by: deadline, time: time)
             let made = try await ZooKeeperConnection.open(line, nil, ttl: ttl, settings, by: deadline)
             if let made { return made }
-            throw line.nonsense
+            throw line.malformedResponse
         } catch { throw error.failure }
     }
 
     func close() async {
-        if isSessionKept { connection?.close() } else { await connection?.leave(by: time.now + .seconds(1)) }
+        if isSessionKept { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
         connection = nil
     }
 
@@ -122,10 +122,10 @@ actor ZooKeeperGateway: StoreGateway {
 
     /// Waits for the exclusive right to open a connection. Two concurrent attempts would each create a session, or take
     /// the session from each other.
-    private func takeTurn(by deadline: Moment) async throws(RequestFailure) {
+    private func acquireConnectionLock(by deadline: Moment) async throws(RequestFailure) {
         while isOpening {
             guard time.now < deadline else {
-                throw .notDone(StoreFailure(.unreachable, "zookeeper: no connection in time"))
+                throw .notApplied(DCSError(.unreachable, "zookeeper: no connection in time"))
             }
             await time.sleep(until: time.now + .milliseconds(2))
         }
@@ -135,10 +135,10 @@ actor ZooKeeperGateway: StoreGateway {
     /// Connects and resumes the session, or creates a new one if it has expired.
     private func open(by deadline: Moment) async throws(RequestFailure) -> ZooKeeperConnection {
         // A server that closed the connection is tried last.
-        if connection?.hasEnded == true { position += 1 }
+        if connection?.hasEnded == true { serverIndex += 1 }
         connection?.close()
         connection = nil
-        let server = servers[position % servers.count]
+        let server = servers[serverIndex % servers.count]
         do throws(RequestFailure) {
             var found = try await connect(server, session, by: deadline)
             if found == nil {
@@ -146,13 +146,13 @@ actor ZooKeeperGateway: StoreGateway {
                 found = try await connect(server, nil, by: deadline)
             }
             guard let found else {
-                throw .notDone(StoreFailure(.unavailable, "zookeeper \(server): it makes no session"))
+                throw .notApplied(DCSError(.unavailable, "zookeeper \(server): it makes no session"))
             }
             if server != current { (current, generation) = (server, generation + 1) }
             (connection, session) = (found, found.session)
             return found
         } catch {
-            position += 1
+            serverIndex += 1
             throw error
         }
     }
@@ -160,23 +160,23 @@ actor ZooKeeperGateway: StoreGateway {
     private func connect(
         _ server: Endpoint, _ session: ZooKeeperSession?, by deadline: Moment
     ) async throws(RequestFailure) -> ZooKeeperConnection? {
-        let line = try await ZooKeeperLine.open(to: server, connector, by: deadline, time: time)
+        let line = try await ZooKeeperChannel.open(to: server, connector, by: deadline, time: time)
         return try await ZooKeeperConnection.open(line, session, ttl: ttl, settings, by: deadline)
     }
 
     // The outcome of a request does not change the order of the ZooKeeper servers.
     func prefer(_ server: Endpoint) {}
-    func doubtServers() {}
+    func handleFailedRound() {}
 
     /// Returns the servers that Exhibitor currently reports, or the configured ones.
-    func candidates(isAgain: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
+    func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
         if let exhibitor, let found = await exhibitor.servers(by: deadline), found != servers {
             logger.info("exhibitor: ZooKeeper's servers are \(found.map(\.description).joined(separator: ", "))")
             servers = found
             if let current, !found.contains(current) { connection?.close() }
         }
         guard servers.isEmpty else { return servers }
-        throw .notDone(
-            StoreFailure(.unreachable, "exhibitor: no host says where ZooKeeper's servers are: check exhibitor.hosts"))
+        throw .notApplied(
+            DCSError(.unreachable, "exhibitor: no host says where ZooKeeper's servers are: check exhibitor.hosts"))
     }
 }

@@ -9,18 +9,18 @@ import Synchronization
 
 /// One connection. A request that times out closes it, because a late response would be mistaken for that of the next
 /// request.
-final class ZooKeeperLine: Sendable {
-    private struct Question {
-        var missing: Int
+final class ZooKeeperChannel: Sendable {
+    private struct PendingBatch {
+        var outstandingCount: Int
         var answers: [[UInt8]] = []
-        var asker: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>
+        var continuation: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>
     }
 
     private struct State {
         var connection: MessageConnection?
-        var end: HTTPFailure?
+        var closeReason: HTTPFailure?
         /// The batches that await responses, in the order in which they were sent.
-        var questions: [Question] = []
+        var pendingBatches: [PendingBatch] = []
         /// The sequence numbers of the requests that are still waiting.
         var waiting: Set<Int> = []
         var count = 0
@@ -29,96 +29,96 @@ final class ZooKeeperLine: Sendable {
     let server: Endpoint
     /// One element represents all events that have not been handled yet.
     let events: AsyncStream<Void>
-    private let event: AsyncStream<Void>.Continuation
+    private let eventContinuation: AsyncStream<Void>.Continuation
     private let time: any TimeSource
     private let state = Mutex(State())
 
     private init(_ server: Endpoint, _ time: any TimeSource) {
         self.server = server
         self.time = time
-        (events, event) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (events, eventContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
     deinit { close() }
 
     static func open(
         to server: Endpoint, _ connector: MessageConnector, by deadline: Moment, time: any TimeSource
-    ) async throws(RequestFailure) -> ZooKeeperLine {
-        let line = ZooKeeperLine(server, time)
+    ) async throws(RequestFailure) -> ZooKeeperChannel {
+        let line = ZooKeeperChannel(server, time)
         do throws(HTTPFailure) {
             let connection = try await connector.open(to: server, by: deadline, time: time) { [weak line] in
-                line?.take($0)
+                line?.receive($0)
             }
             line.state.withLock { $0.connection = connection }
         } catch { throw RequestFailure("zookeeper", error) }
         return line
     }
 
-    var hasEnded: Bool { state.withLock { $0.end != nil } }
-    var isQuiet: Bool { state.withLock { $0.waiting.isEmpty } }
+    var hasEnded: Bool { state.withLock { $0.closeReason != nil } }
+    var isIdle: Bool { state.withLock { $0.waiting.isEmpty } }
     func close() { finish(.broken("\(server): closed")) }
 
-    var nonsense: RequestFailure {
-        .unknown(StoreFailure(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
+    var malformedResponse: RequestFailure {
+        .unknown(DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
     }
 
     /// Sends all messages and waits for one response to each.
-    func ask(_ messages: [[UInt8]], by deadline: Moment) async throws(RequestFailure) -> [[UInt8]] {
+    func exchange(_ messages: [[UInt8]], by deadline: Moment) async throws(RequestFailure) -> [[UInt8]] {
         let number = state.withLock { state in
             state.count += 1
             state.waiting.insert(state.count)
             return state.count
         }
-        let alarm = time.alarm(at: deadline) { [weak self] in self?.giveUp(number) }
+        let alarm = time.alarm(at: deadline) { [weak self] in self?.handleTimeout(number) }
         defer {
             // A cancelled alarm might still fire, so the request must no longer count as waiting.
             state.withLock { _ = $0.waiting.remove(number) }
-            alarm.callOff()
+            alarm.cancel()
         }
-        let result = await withCheckedContinuation { asker in send(messages, asker) }
+        let result = await withCheckedContinuation { continuation in send(messages, continuation) }
         do throws(HTTPFailure) { return try result.get() } catch { throw RequestFailure("zookeeper", error) }
     }
 
-    private func send(_ messages: [[UInt8]], _ asker: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>) {
+    private func send(_ messages: [[UInt8]], _ continuation: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>) {
         let end = state.withLock { state -> HTTPFailure? in
-            if let end = state.end { return end }
-            state.questions.append(Question(missing: messages.count, asker: asker))
+            if let end = state.closeReason { return end }
+            state.pendingBatches.append(PendingBatch(outstandingCount: messages.count, continuation: continuation))
             // Send under the lock, so that the pending batches are in the same order as the responses.
             state.connection?.send(messages)
             return nil
         }
-        if let end { asker.resume(returning: .failure(end)) }
+        if let end { continuation.resume(returning: .failure(end)) }
     }
 
-    private func giveUp(_ number: Int) {
+    private func handleTimeout(_ number: Int) {
         guard state.withLock({ $0.waiting.contains(number) }) else { return }
         finish(.timedOut("\(server): no answer in time"))
     }
 
-    private func take(_ message: Result<[UInt8], HTTPFailure>) {
+    private func receive(_ message: Result<[UInt8], HTTPFailure>) {
         switch message {
         case .failure(let failure): finish(failure)
         // A message with request ID -1 is a watch event.
-        case .success(let bytes) where bytes.starts(with: [255, 255, 255, 255]): event.yield()
+        case .success(let bytes) where bytes.starts(with: [255, 255, 255, 255]): eventContinuation.yield()
         case .success(let bytes):
-            let answered = state.withLock { state -> Question? in
-                guard !state.questions.isEmpty else { return nil }
-                state.questions[0].answers.append(bytes)
-                state.questions[0].missing -= 1
-                return state.questions[0].missing == 0 ? state.questions.removeFirst() : nil
+            let answered = state.withLock { state -> PendingBatch? in
+                guard !state.pendingBatches.isEmpty else { return nil }
+                state.pendingBatches[0].answers.append(bytes)
+                state.pendingBatches[0].outstandingCount -= 1
+                return state.pendingBatches[0].outstandingCount == 0 ? state.pendingBatches.removeFirst() : nil
             }
-            if let answered { answered.asker.resume(returning: .success(answered.answers)) }
+            if let answered { answered.continuation.resume(returning: .success(answered.answers)) }
         }
     }
 
     private func finish(_ failure: HTTPFailure) {
         let (connection, questions) = state.withLock { state in
-            defer { (state.connection, state.questions) = (nil, []) }
-            state.end = state.end ?? failure
-            return (state.connection, state.questions)
+            defer { (state.connection, state.pendingBatches) = (nil, []) }
+            state.closeReason = state.closeReason ?? failure
+            return (state.connection, state.pendingBatches)
         }
         connection?.close()
-        event.finish()
-        for question in questions { question.asker.resume(returning: .failure(failure)) }
+        eventContinuation.finish()
+        for question in questions { question.continuation.resume(returning: .failure(failure)) }
     }
 }

@@ -23,9 +23,9 @@ struct RecordWriter {
 struct RecordError: Error {}
 
 struct RecordReader: Sendable {
-    private var rest: ArraySlice<UInt8>
+    private var remaining: ArraySlice<UInt8>
 
-    init(_ bytes: [UInt8]) { rest = bytes[...] }
+    init(_ bytes: [UInt8]) { remaining = bytes[...] }
 
     mutating func int() throws(RecordError) -> Int32 { try number() }
     mutating func long() throws(RecordError) -> Int64 { try number() }
@@ -46,9 +46,9 @@ struct RecordReader: Sendable {
     }
 
     private mutating func take(_ count: Int) throws(RecordError) -> ArraySlice<UInt8> {
-        guard count <= rest.count else { throw RecordError() }
-        defer { rest = rest.dropFirst(count) }
-        return rest.prefix(count)
+        guard count <= remaining.count else { throw RecordError() }
+        defer { remaining = remaining.dropFirst(count) }
+        return remaining.prefix(count)
     }
 
     private mutating func number<Value: FixedWidthInteger>() throws(RecordError) -> Value {
@@ -64,7 +64,7 @@ struct NodeState: Sendable, Hashable {
     /// The number of writes since the node was created.
     var version: Int32
     /// The total number of child nodes ever created.
-    var creations: Int64
+    var childCreations: Int64
     /// The session that owns an ephemeral node, or zero for a persistent node.
     var owner: Int64
     /// The last transaction that created or deleted a child node.
@@ -82,7 +82,7 @@ struct NodeState: Sendable, Hashable {
         _ = try reader.int()
         let children = Int64(try reader.int())
         // The changes are creations plus deletions, and the children are creations minus deletions.
-        creations = (childChanges + children) / 2
+        childCreations = (childChanges + children) / 2
         childrenChanged = try reader.long()
     }
 }

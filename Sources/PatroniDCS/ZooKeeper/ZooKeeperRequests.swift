@@ -10,14 +10,14 @@ enum ZooKeeperRequest: Sendable {
     /// A transaction that applies all changes or none.
     case change([ZooKeeperChange])
     /// Ends the session and deletes its ephemeral nodes.
-    case leave
+    case closeSession
 }
 
 enum ZooKeeperChange: Sendable, Hashable {
     case create(String, String, isEphemeral: Bool)
     /// Creates a sequential node. The server appends ten digits to the name: the number of nodes previously created in
     /// the directory.
-    case createNumbered(String)
+    case createSequential(String)
     case set(String, String, version: Int32)
     case delete(String, version: Int32)
     case check(String, version: Int32)
@@ -38,7 +38,7 @@ enum ZooKeeperError: Int32, Sendable {
     case sessionMoved = -118
 }
 
-struct ZooKeeperAnswer: Sendable {
+struct ZooKeeperResponse: Sendable {
     /// The last transaction that the server has seen.
     var revision: Int64
     /// The error code, or zero on success.
@@ -53,7 +53,7 @@ extension ZooKeeperRequest {
     func message(_ number: Int32, _ grants: [ZooKeeperSettings.Grant]) -> [UInt8] {
         var writer = RecordWriter()
         writer.int(number)
-        writer.int(kind)
+        writer.int(opcode)
         switch self {
         case .state(let path, let watch), .value(let path, let watch), .children(let path, let watch):
             writer.text(path)
@@ -64,18 +64,18 @@ extension ZooKeeperRequest {
                 change.write(&writer, grants)
             }
             Self.writeHead(&writer, -1, isLast: true)
-        case .leave: break
+        case .closeSession: break
         }
         return writer.bytes
     }
 
-    private var kind: Int32 {
+    private var opcode: Int32 {
         switch self {
         case .state: 3
         case .value: 4
         case .children: 12
         case .change: 14
-        case .leave: -11
+        case .closeSession: -11
         }
     }
 
@@ -85,10 +85,10 @@ extension ZooKeeperRequest {
         writer.int(-1)
     }
 
-    func read(_ message: [UInt8]) throws(RecordError) -> ZooKeeperAnswer {
+    func read(_ message: [UInt8]) throws(RecordError) -> ZooKeeperResponse {
         var body = RecordReader(message)
         _ = try body.int()
-        var answer = ZooKeeperAnswer(revision: try body.long(), error: try body.int())
+        var answer = ZooKeeperResponse(revision: try body.long(), error: try body.int())
         if answer.error != 0 { return answer }
         switch self {
         case .state: answer.state = try NodeState(&body)
@@ -99,7 +99,7 @@ extension ZooKeeperRequest {
             answer.children = try body.texts()
             answer.state = try NodeState(&body)
         case .change: answer.error = try Self.error(in: &body)
-        case .leave: break
+        case .closeSession: break
         }
         return answer
     }
@@ -121,7 +121,7 @@ extension ZooKeeperChange {
     fileprivate func writeHead(_ writer: inout RecordWriter) {
         let kind: Int32 =
             switch self {
-            case .create, .createNumbered: 1
+            case .create, .createSequential: 1
             case .delete: 2
             case .set: 5
             case .check: 13
@@ -133,7 +133,7 @@ extension ZooKeeperChange {
         switch self {
         case .create(let path, let value, let isEphemeral):
             Self.write(&writer, path, value, grants, flags: isEphemeral ? 1 : 0)
-        case .createNumbered(let path): Self.write(&writer, path, "", grants, flags: 2)
+        case .createSequential(let path): Self.write(&writer, path, "", grants, flags: 2)
         case .set(let path, let value, let version):
             writer.text(path)
             writer.text(value)
@@ -151,7 +151,7 @@ extension ZooKeeperChange {
         writer.text(value)
         writer.int(Int32(grants.count))
         for grant in grants {
-            writer.int(grant.rights)
+            writer.int(grant.permissions)
             writer.text(grant.scheme)
             writer.text(grant.name)
         }

@@ -5,28 +5,28 @@ import PatroniDCSCore
 import PatroniSupport
 
 /// The nodes returned by one read.
-private struct NodesSeen: Sendable {
+private struct ZooKeeperNodeSnapshot: Sendable {
     var revision: Int64
     /// The nodes by path. Nodes that do not exist are omitted.
-    var nodes: [String: ZooKeeperAnswer]
+    var nodes: [String: ZooKeeperResponse]
 }
 
 extension ZooKeeperServer {
-    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
+    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         var wasRepeated = false
         while true {
             let seen =
                 write.operations == [.deleteAll]
-                ? try await lookBelow(folder, isUrgent, deadline) : try await look(at: write, isUrgent, deadline)
-            let found = seen.nodes[path(write.key)].flatMap(FoundKey.init)
+                ? try await readSubtree(directory, isUrgent, deadline) : try await readNodes(for: write, isUrgent, deadline)
+            let found = seen.nodes[path(write.key)].flatMap(ExistingKey.init)
             guard write.condition.holds(for: found?.stored) else { return .refused(found, wasRepeated: wasRepeated) }
             let changes = changes(write, seen)
             if changes.isEmpty { return .done(revision: seen.revision, hasChanged: false) }
-            if seen.nodes[folder] == nil {
-                try await makeFolder(isUrgent, deadline)
+            if seen.nodes[directory] == nil {
+                try await makeDirectory(isUrgent, deadline)
                 continue
             }
-            let answer = try await gateway.ask(
+            let answer = try await gateway.send(
                 [.change(changes)], in: write.session, isUrgent: isUrgent, by: deadline)
             guard let result = answer.value?.first else { return .sessionLost }
             wasRepeated = wasRepeated || answer.wasRepeated
@@ -35,28 +35,28 @@ extension ZooKeeperServer {
         }
     }
 
-    private func path(_ key: String) -> String { key.isEmpty ? folder : "\(folder)/\(key)" }
+    private func path(_ key: String) -> String { key.isEmpty ? directory : "\(directory)/\(key)" }
 
     // MARK: Reading
 
-    private func look(at write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) -> NodesSeen
+    private func readNodes(for write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
     {
         let keys = Set(write.operations.compactMap(\.key) + [write.key]).map(path)
         // The directory is read before the key, so that a key created in between counts as a change (see
         // `preconditions`).
-        let folders = Set([folder] + keys.flatMap(foldersAbove)).sorted()
-        let paths = folders + keys
-        let answers = try await ask(
-            folders.map { .state($0) } + keys.map { .value($0) }, isUrgent: isUrgent, by: deadline)
-        return NodesSeen(revision: answers[0].revision, nodes: Self.existing(paths, answers))
+        let directories = Set([directory] + keys.flatMap(directoriesAbove)).sorted()
+        let paths = directories + keys
+        let answers = try await send(
+            directories.map { .state($0) } + keys.map { .value($0) }, isUrgent: isUrgent, by: deadline)
+        return ZooKeeperNodeSnapshot(revision: answers[0].revision, nodes: Self.existing(paths, answers))
     }
 
-    private func lookBelow(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) -> NodesSeen
+    private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
     {
-        var seen = NodesSeen(revision: 0, nodes: [:])
+        var seen = ZooKeeperNodeSnapshot(revision: 0, nodes: [:])
         var next = [top]
         while !next.isEmpty {
-            let answers = try await ask(next.map { .children($0) }, isUrgent: isUrgent, by: deadline)
+            let answers = try await send(next.map { .children($0) }, isUrgent: isUrgent, by: deadline)
             seen.revision = answers[0].revision
             seen.nodes.merge(Self.existing(next, answers)) { $1 }
             next = zip(next, answers).flatMap { path, answer in answer.children.map { "\(path)/\($0)" } }
@@ -64,29 +64,29 @@ extension ZooKeeperServer {
         return seen
     }
 
-    private static func existing(_ paths: [String], _ answers: [ZooKeeperAnswer]) -> [String: ZooKeeperAnswer] {
+    private static func existing(_ paths: [String], _ answers: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
         Dictionary(zip(paths, answers).filter { $1.state != nil }, uniquingKeysWith: { $1 })
     }
 
     /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. The client
     /// might have no permissions above the cluster directory.
-    private func foldersAbove(_ path: String) -> [String] {
-        path.indices.dropFirst(folder.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
+    private func directoriesAbove(_ path: String) -> [String] {
+        path.indices.dropFirst(directory.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
     }
 
     /// Creates the cluster directory. A parent directory is created only if it is missing.
-    private func makeFolder(_ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) {
-        var missing = [folder]
+    private func makeDirectory(_ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) {
+        var missing = [directory]
         while let path = missing.last {
             let change = ZooKeeperRequest.change([.create(path, "", isEphemeral: false)])
-            let answer = try await ask([change], isUrgent: isUrgent, by: deadline)[0]
+            let answer = try await send([change], isUrgent: isUrgent, by: deadline)[0]
             // The directory was created or already exists.
             guard answer.error == ZooKeeperError.noNode.rawValue else {
                 missing.removeLast()
                 continue
             }
             guard let slash = path.lastIndex(of: "/"), slash > path.startIndex else {
-                throw StoreFailure(.denied, "zookeeper: \(path) can't be made: is there a root for this user?")
+                throw DCSError(.denied, "zookeeper: \(path) can't be made: is there a root for this user?")
             }
             missing.append(String(path[..<slash]))
         }
@@ -94,19 +94,19 @@ extension ZooKeeperServer {
 
     // MARK: Transactions
 
-    private func changes(_ write: KeyWrite, _ seen: NodesSeen) -> [ZooKeeperChange] {
+    private func changes(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         if write.operations == [.deleteAll] {
             // ZooKeeper deletes a node only after its children.
             return seen.nodes.keys.sorted(by: >).map { .delete($0, version: ZooKeeperChange.anyVersion) }
         }
         let isConditional = write.condition != .always
-        func version(_ node: ZooKeeperAnswer) -> Int32 {
+        func version(_ node: ZooKeeperResponse) -> Int32 {
             isConditional ? node.state?.version ?? 0 : ZooKeeperChange.anyVersion
         }
-        var changes = isConditional ? proof(write, seen) : []
+        var changes = isConditional ? preconditions(write, seen) : []
         let written = write.operations.compactMap { if case .put(let key, _, _) = $0 { path(key) } else { nil } }
-        for folder in Set(written.flatMap(foldersAbove)).sorted() where seen.nodes[folder] == nil {
-            changes.append(.create(folder, "", isEphemeral: false))
+        for directory in Set(written.flatMap(directoriesAbove)).sorted() where seen.nodes[directory] == nil {
+            changes.append(.create(directory, "", isEphemeral: false))
         }
         for operation in write.operations {
             switch operation {
@@ -116,7 +116,7 @@ extension ZooKeeperServer {
                     changes.append(create)
                     continue
                 }
-                if FoundKey(node)?.stored.session == session, !MemberNews.isNews(key, node.value, value) {
+                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.isSignificant(key, node.value, value) {
                     changes.append(.set(path(key), value, version: version(node)))
                 } else {
                     changes += [.delete(path(key), version: version(node)), create]
@@ -136,13 +136,13 @@ extension ZooKeeperServer {
     /// key would cause split-brain. In that case one more node has been created in the directory, and the server
     /// numbers sequential nodes by that count. The transaction therefore creates a sequential node and deletes it by
     /// the expected number, which fails if the number differs.
-    private func proof(_ write: KeyWrite, _ seen: NodesSeen) -> [ZooKeeperChange] {
+    private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.key)]?.state else { return [] }
         let check = ZooKeeperChange.check(path(write.key), version: state.version)
-        guard state.owner != 0, let creations = seen.nodes[folder]?.state?.creations else { return [check] }
-        let turn = "\(folder)/turn-"
+        guard state.owner != 0, let creations = seen.nodes[directory]?.state?.childCreations else { return [check] }
+        let markerPrefix = "\(directory)/turn-"
         return [
-            .createNumbered(turn), .delete(turn + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),
+            .createSequential(markerPrefix), .delete(markerPrefix + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),
             check,
         ]
     }
@@ -150,14 +150,14 @@ extension ZooKeeperServer {
 
 /// Patroni watches the list of members but not their values. A member therefore re-creates its key when the value
 /// changes in a way that the leader must notice (DCS-135).
-enum MemberNews {
-    private static let names = ["state", "tags", "version", "checkpoint_after_promote"]
+enum MemberKeyChange {
+    private static let significantFields = ["state", "tags", "version", "checkpoint_after_promote"]
 
-    static func isNews(_ key: String, _ before: String, _ after: String) -> Bool {
+    static func isSignificant(_ key: String, _ before: String, _ after: String) -> Bool {
         guard key.hasPrefix(ClusterKey.members), let before = try? JSON.parse(before),
             let after = try? JSON.parse(after)
         else { return false }
-        return names.contains { before[$0] != after[$0] }
+        return significantFields.contains { before[$0] != after[$0] }
     }
 }
 

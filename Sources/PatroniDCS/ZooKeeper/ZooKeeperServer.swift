@@ -9,54 +9,54 @@ import PatroniSupport
 
 final class ZooKeeperServer: KeyServer {
     let kind = "zookeeper"
-    let abilities = StoreAbilities.transactions
-    let provesCopies = false
+    let abilities = DCSCapabilities.transactions
+    let supportsCacheValidation = false
     /// Constant, because this backend does not track the leader of its servers.
     let term = 0
     let gateway: ZooKeeperGateway
     private let time: any TimeSource
     /// The path of the cluster's node, without a trailing slash.
-    let folder: String
+    let directory: String
 
     /// The nodes that have children instead of a value.
-    private static let folders = [ClusterKey.members, ClusterKey.leaderOptime].map { String($0.prefix { $0 != "/" }) }
+    private static let directories = [ClusterKey.members, ClusterKey.leaderOptime].map { String($0.prefix { $0 != "/" }) }
 
     init(_ gateway: ZooKeeperGateway, root: String, path: ClusterPath, time: any TimeSource) {
         self.gateway = gateway
         self.time = time
-        folder = root + path.prefix.dropLast()
+        directory = root + path.prefix.dropLast()
     }
 
     var generation: Int { get async { await gateway.generation } }
 
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
-        try await gateway.makeSession(ttl, isUrgent: isUrgent, by: deadline)
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
+        try await gateway.createSession(ttl, isUrgent: isUrgent, by: deadline)
     }
 
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant? {
+    ) async throws(DCSError) -> SessionGrant? {
         try await gateway.renewSession(id, isUrgent: isUrgent, by: deadline)
     }
 
     // MARK: Reading
 
-    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
+    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
         // A check that changes nothing is still a transaction, even if the node does not exist. A quorum has therefore
         // agreed to it, and the responding server has caught up with it. It uses the cluster directory, because access
         // to other nodes might be denied.
         let first: ZooKeeperRequest =
-            isNewest ? .change([.check(folder, version: ZooKeeperChange.anyVersion)]) : .state(folder)
-        return try await read(first, watch: false) { requests throws(StoreFailure) in
-            try await ask(requests, isUrgent: isUrgent, by: deadline)
+            isNewest ? .change([.check(directory, version: ZooKeeperChange.anyVersion)]) : .state(directory)
+        return try await read(first, watch: false) { requests throws(DCSError) in
+            try await send(requests, isUrgent: isUrgent, by: deadline)
         }
     }
 
-    func ask(
+    func send(
         _ requests: [ZooKeeperRequest], isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> [ZooKeeperAnswer] {
-        let answers = try await gateway.ask(requests, isUrgent: isUrgent, by: deadline).value
-        guard let answers else { throw StoreFailure(.unavailable, "zookeeper: the session has ended") }
+    ) async throws(DCSError) -> [ZooKeeperResponse] {
+        let answers = try await gateway.send(requests, isUrgent: isUrgent, by: deadline).value
+        guard let answers else { throw DCSError(.unavailable, "zookeeper: the session has ended") }
         return answers
     }
 
@@ -64,35 +64,35 @@ final class ZooKeeperServer: KeyServer {
     /// since the first response.
     private func read(
         _ first: ZooKeeperRequest, watch: Bool,
-        _ ask: ([ZooKeeperRequest]) async throws(StoreFailure) -> [ZooKeeperAnswer]
-    ) async throws(StoreFailure) -> KeyReading {
-        let ownLists = ["", "/" + Self.folders[0], "/" + Self.folders[1]]
+        _ ask: ([ZooKeeperRequest]) async throws(DCSError) -> [ZooKeeperResponse]
+    ) async throws(DCSError) -> KeySnapshot {
+        let ownLists = ["", "/" + Self.directories[0], "/" + Self.directories[1]]
         while true {
             var lists = ownLists
-            var answers = try await ask([first] + lists.map { .children(folder + $0, watch: watch) })
+            var answers = try await ask([first] + lists.map { .children(directory + $0, watch: watch) })
             let revision = answers[0].revision
             // If all groups of a Citus cluster are read, each group is a directory with the same keys.
             let groups = answers[1].children.filter { CitusGroup.number($0) != nil }
             if !groups.isEmpty {
                 let more = groups.flatMap { group in ownLists.map { "/\(group)\($0)" } }
-                answers += try await ask(more.map { .children(folder + $0, watch: watch) })
+                answers += try await ask(more.map { .children(directory + $0, watch: watch) })
                 lists += more
             }
             var names: [String] = []
             for (list, answer) in zip(lists, answers.dropFirst()) {
                 let keys = answer.children.filter {
-                    !Self.folders.contains($0) && !(list.isEmpty && groups.contains($0))
+                    !Self.directories.contains($0) && !(list.isEmpty && groups.contains($0))
                 }
                 names += keys.map { "\(list)/\($0)" }
             }
-            let values = names.isEmpty ? [] : try await ask(names.map { .value(folder + $0, watch: watch) })
-            let isOneMoment =
+            let values = names.isEmpty ? [] : try await ask(names.map { .value(directory + $0, watch: watch) })
+            let isConsistent =
                 answers.dropFirst().allSatisfy { $0.state?.childrenChanged ?? 0 <= revision }
                 && values.allSatisfy { $0.state?.written ?? .max <= revision }
-            guard isOneMoment else { continue }
+            guard isConsistent else { continue }
             var keys: [String: StoredKey] = [:]
-            for (name, answer) in zip(names, values) { keys[String(name.dropFirst())] = FoundKey(answer)?.stored }
-            return KeyReading(keys: keys, revision: revision)
+            for (name, answer) in zip(names, values) { keys[String(name.dropFirst())] = ExistingKey(answer)?.stored }
+            return KeySnapshot(keys: keys, revision: revision)
         }
     }
 
@@ -100,51 +100,51 @@ final class ZooKeeperServer: KeyServer {
 
     /// Uses a separate connection, because the one that holds the session is replaced at each renewal.
     func watch(
-        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
-    ) async throws(StoreFailure) {
-        let connection = try await gateway.another(attempt: attempt, by: deadline)
-        let patience = connection.session.validity / 3
+        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
+    ) async throws(DCSError) {
+        let connection = try await gateway.openSeparateConnection(attempt: attempt, by: deadline)
+        let timeout = connection.session.validity / 3
         // Send periodic requests, because a host that is down does not close its connections, and an idle session
         // expires.
-        let asking = Task { [time, folder] in
+        let keepAlive = Task { [time, directory] in
             while !Task.isCancelled, !connection.hasEnded {
-                await time.sleep(until: time.now + patience)
+                await time.sleep(until: time.now + timeout)
                 if Task.isCancelled { return }
-                _ = try? await connection.ask([.state(folder)], by: time.now + patience)
+                _ = try? await connection.send([.state(directory)], by: time.now + timeout)
             }
         }
         defer {
-            asking.cancel()
-            Task { [time] in await connection.leave(by: time.now + .seconds(1)) }
+            keepAlive.cancel()
+            Task { [time] in await connection.closeSession(by: time.now + .seconds(1)) }
         }
-        func look() async throws(StoreFailure) -> KeyReading {
-            try await read(.state(folder, watch: true), watch: true) { requests throws(StoreFailure) in
-                do throws(RequestFailure) { return try await connection.ask(requests, by: time.now + patience) } catch {
+        func readAndWatch() async throws(DCSError) -> KeySnapshot {
+            try await read(.state(directory, watch: true), watch: true) { requests throws(DCSError) in
+                do throws(RequestFailure) { return try await connection.send(requests, by: time.now + timeout) } catch {
                     throw error.failure
                 }
             }
         }
-        let first = try await look()
+        let first = try await readAndWatch()
         guard take(.created), take(.state(first)) else { return }
         // One event can represent many changes, so all keys are read again.
         for await _ in connection.events {
-            guard take(.state(try await look())) else { return }
+            guard take(.state(try await readAndWatch())) else { return }
         }
-        throw StoreFailure(.unreachable, "zookeeper: the watch's connection has ended")
+        throw DCSError(.unreachable, "zookeeper: the watch's connection has ended")
     }
 
     // MARK: Lifecycle
 
-    func use(_ timings: StoreTimings) async {}
+    func use(_ timings: DCSTimings) async {}
     func close() async { await gateway.close() }
 }
 
-extension FoundKey {
-    init?(_ answer: ZooKeeperAnswer) {
+extension ExistingKey {
+    init?(_ answer: ZooKeeperResponse) {
         guard let state = answer.state else { return nil }
         let session = state.owner == 0 ? nil : ZooKeeperSession.id(state.owner)
         self.init(
             StoredKey(value: answer.value, version: KeyVersion(state.written), session: session),
-            created: state.created)
+            creationRevision: state.created)
     }
 }

@@ -11,7 +11,7 @@ import PatroniSupport
 /// after an outage.
 package protocol KeyServer: Sendable {
     var kind: String { get }
-    var abilities: StoreAbilities { get }
+    var abilities: DCSCapabilities { get }
     /// Increases whenever the client switches to another server.
     var generation: Int { get async }
     /// Increases when the DCS servers elect a new leader or are replaced by another cluster. Earlier responses from a
@@ -19,39 +19,39 @@ package protocol KeyServer: Sendable {
     var term: Int { get async }
     /// Whether the cache can be validated without reading all keys. This requires that a renewal response includes the
     /// DCS revision and that ``checkForChanges(after:isUrgent:by:)`` is cheap.
-    var provesCopies: Bool { get }
+    var supportsCacheValidation: Bool { get }
 
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant
     /// Renews the session, or returns nil if it has expired. A server might respond without a quorum: if its disk
     /// hangs, it keeps renewing sessions that the other servers have expired.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant?
+    ) async throws(DCSError) -> SessionGrant?
 
     /// Reads all keys of the cluster. If `isNewest` is true, this is a quorum read, which includes every acknowledged
     /// write.
-    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading
+    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot
     /// Performs a quorum read that reports only whether any key changed after `revision`.
-    func glance(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyGlance
-    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck
+    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult
 
     /// Passes all changes since `revision` to `handle` until it returns false, the stream fails or the task is
     /// cancelled. `attempt` selects the server. The stream must be open by `deadline`.
     func watch(
-        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
-    ) async throws(StoreFailure)
+        from revision: Int64, attempt: Int, by deadline: Moment, _ handle: (KeyWatchMessage) -> Bool
+    ) async throws(DCSError)
 
-    func use(_ timings: StoreTimings) async
+    func use(_ timings: DCSTimings) async
     func close() async
 }
 
 extension KeyServer {
     /// The default implementation, for a DCS that can only return all keys.
-    package func glance(
+    package func checkForChanges(
         after revision: Int64, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> KeyGlance {
+    ) async throws(DCSError) -> KeyChangeCheck {
         let reading = try await read(isNewest: true, isUrgent: isUrgent, by: deadline)
-        return KeyGlance(
+        return KeyChangeCheck(
             hasNews: reading.keys.values.contains { $0.version.number ?? 0 > revision }, count: reading.keys.count,
             revision: reading.revision)
     }
@@ -61,11 +61,11 @@ extension KeyServer {
 /// `revision` is the DCS revision at the time of the response.
 package typealias SessionGrant = (id: String, validity: Duration, revision: Int64?)
 
-package typealias KeyReading = (keys: [String: StoredKey], revision: Int64)
+package typealias KeySnapshot = (keys: [String: StoredKey], revision: Int64)
 
 /// The result of a check for changes. `hasNews` is true if a key was written after the given revision. `count` is the
 /// total number of keys.
-package typealias KeyGlance = (hasNews: Bool, count: Int, revision: Int64)
+package typealias KeyChangeCheck = (hasNews: Bool, count: Int, revision: Int64)
 
 /// Operations that are applied atomically if one key meets a condition.
 package struct KeyWrite: Sendable, Hashable {
@@ -95,33 +95,33 @@ package struct KeyWrite: Sendable, Hashable {
     }
 }
 
-package enum KeyWritten: Sendable {
+package enum KeyWriteResult: Sendable {
     /// `hasChanged` is false if there was nothing to delete. No watch event follows in that case.
     case done(revision: Int64, hasChanged: Bool)
     /// The condition failed. The first value is the current state of the key. If `wasRepeated` is true, an earlier
     /// attempt of the same write might have been applied.
-    case refused(FoundKey?, wasRepeated: Bool)
+    case refused(ExistingKey?, wasRepeated: Bool)
     /// The session to which a key was to be attached has expired.
     case sessionLost
 }
 
-package struct FoundKey: Sendable, Hashable {
+package struct ExistingKey: Sendable, Hashable {
     package var stored: StoredKey
     /// The revision that created the key.
-    package var created: Int64
+    package var creationRevision: Int64
 
-    package init(_ stored: StoredKey, created: Int64) {
+    package init(_ stored: StoredKey, creationRevision: Int64) {
         self.stored = stored
-        self.created = created
+        self.creationRevision = creationRevision
     }
 }
 
 /// A message from a watch stream.
-package enum KeyMessage: Sendable {
+package enum KeyWatchMessage: Sendable {
     case created
     case events([KeyEvent])
     /// The current state of all keys, from a DCS that does not report individual changes.
-    case state(KeyReading)
+    case state(KeySnapshot)
     /// No key has changed so far.
     case progress
     /// The watch ended. `isCompacted` is true if the server's history no longer includes the requested revision.

@@ -7,12 +7,12 @@ import PatroniSupport
 
 /// The keys at one revision. Events are applied in revision order, and events already covered by a direct read are
 /// skipped.
-package struct KeyView: Sendable {
+package struct KeyCache: Sendable {
     package private(set) var keys: [String: StoredKey] = [:]
     /// ``keys`` includes all changes up to this revision. It is nil before the first read.
     package private(set) var revision: Int64?
     /// The highest revision seen in this client's own writes and reads. A cache older than this is not used.
-    package private(set) var minimum: Int64 = 0
+    package private(set) var minimumRevision: Int64 = 0
     /// The last time at which the cache was known to be complete. It is nil if no watch is running or if nothing has
     /// been read since the watch started. Events do not advance it, because a host that was frozen receives old events
     /// when it resumes.
@@ -24,24 +24,24 @@ package struct KeyView: Sendable {
     /// no known write is missing.
     package func isFresh(_ now: Moment, within age: Duration) -> Bool {
         guard let confirmedAt, let revision else { return false }
-        return now - confirmedAt <= age && revision >= minimum
+        return now - confirmedAt <= age && revision >= minimumRevision
     }
 
-    package var lacksOwnWrites: Bool { (revision ?? 0) < minimum }
+    package var lacksOwnWrites: Bool { (revision ?? 0) < minimumRevision }
 
     /// Records that this client wrote a key at `revision`.
-    package mutating func expect(_ revision: Int64) { minimum = max(minimum, revision) }
+    package mutating func recordWrite(_ revision: Int64) { minimumRevision = max(minimumRevision, revision) }
 
     /// Replaces the keys with the result of a read and returns the changes. If `isNewest` is true, the result comes
     /// from a quorum and is accepted even if the cache has a higher revision, which means that the DCS cluster was
     /// rebuilt.
-    package mutating func replace(_ read: [String: StoredKey], at revision: Int64, isNewest: Bool) -> [StoreChange] {
+    package mutating func replace(_ read: [String: StoredKey], at revision: Int64, isNewest: Bool) -> [DCSChange] {
         if let own = self.revision, revision < own, !isNewest { return [] }
-        let news = self.revision == nil ? [] : StoreChange.between(keys, read)
+        let changes = self.revision == nil ? [] : DCSChange.between(keys, read)
         keys = read
         self.revision = revision
-        minimum = isNewest ? revision : max(minimum, revision)
-        return news
+        minimumRevision = isNewest ? revision : max(minimumRevision, revision)
+        return changes
     }
 
     /// Records that a server queried at `moment` had no changes that are missing from the cache.
@@ -58,28 +58,28 @@ package struct KeyView: Sendable {
     package mutating func resume() { if revision != nil { confirmedAt = confirmedAt ?? Moment(nanoseconds: 0) } }
 
     /// Marks the cache as unconfirmed because the stream has ended or might have ended.
-    package mutating func doubt() { confirmedAt = nil }
+    package mutating func markUnconfirmed() { confirmedAt = nil }
 
     /// Invalidates the cache because the servers no longer have the history that the stream requires.
-    package mutating func forget() {
+    package mutating func invalidate() {
         revision = nil
         confirmedAt = nil
     }
 
     /// Applies the events of one message. An event has a key's new state, or nil when the key was deleted.
-    package mutating func apply(_ events: [KeyEvent]) -> [StoreChange] {
+    package mutating func apply(_ events: [KeyEvent]) -> [DCSChange] {
         guard let base = revision else { return [] }
-        var news: [StoreChange] = []
+        var changes: [DCSChange] = []
         var latest = base
         for event in events where event.revision > base {
             let before = keys[event.key]?.value
             keys[event.key] = event.stored
             latest = max(latest, event.revision)
-            if let change = StoreChange(key: event.key, before: before, after: event.stored?.value) {
-                news.append(change)
+            if let change = DCSChange(key: event.key, before: before, after: event.stored?.value) {
+                changes.append(change)
             }
         }
         revision = latest
-        return news
+        return changes
     }
 }

@@ -7,19 +7,19 @@ import PatroniPorts
 import PatroniSupport
 
 extension LeasedKeys {
-    package func session(by deadline: Moment) async throws(StoreFailure) -> String {
-        let session = try await keepSession(isForced: false, by: deadline)
+    package func session(by deadline: Moment) async throws(DCSError) -> String {
+        let session = try await keepSessionAlive(isForced: false, by: deadline)
         // A write does not depend on the cache. If this check fails, the next read queries a server.
-        try? await checkCopy(by: deadline)
+        try? await validateCache(by: deadline)
         return session
     }
 
     /// Renews the session if `loop_wait` has elapsed since the last renewal, or immediately if `isForced` is true.
-    private func keepSession(isForced: Bool, by deadline: Moment) async throws(StoreFailure) -> String {
+    private func keepSessionAlive(isForced: Bool, by deadline: Moment) async throws(DCSError) -> String {
         // Calls are serialized, because two concurrent calls would each create a session.
         while isSessionBusy {
             guard time.now < deadline else {
-                throw StoreFailure(.unreachable, "\(kind): no answer about the session in time")
+                throw DCSError(.unreachable, "\(kind): no answer about the session in time")
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }
@@ -27,28 +27,28 @@ extension LeasedKeys {
         defer { isSessionBusy = false }
         let sent = time.now
         var ttl = session.timings.ttl
-        switch session.next(isForced: isForced, follows: isPatient, at: sent) {
+        switch session.nextStep(isForced: isForced, follows: isFollower, at: sent) {
         case .use(let id): return id
         case .renew(let id):
-            let known = view.revision ?? 0
-            if let grant = try await server.renewSession(id, isUrgent: !isPatient, by: deadline) {
-                await followServer()
-                session.renewed(id, sent: sent, validity: grant.validity)
-                sighting = grant.revision.map { Sighting(revision: $0, moment: sent, known: known) }
+            let known = cache.revision ?? 0
+            if let grant = try await server.renewSession(id, isUrgent: !isFollower, by: deadline) {
+                await restartWatchIfServerChanged()
+                session.recordRenewal(id, sent: sent, validity: grant.validity)
+                observedRevision = grant.revision.map { ObservedRevision(revision: $0, moment: sent, cachedRevision: known) }
                 return id
             }
             logger.info("\(kind): session \(id) has expired")
-            session.lost()
-        case .make(let wanted): ttl = wanted
+            session.markLost()
+        case .create(let wanted): ttl = wanted
         }
-        let grant = try await server.makeSession(ttl, isUrgent: !isPatient, by: deadline)
-        await followServer()
-        session.made(grant.id, ttl: ttl, sent: sent, validity: grant.validity)
+        let grant = try await server.createSession(ttl, isUrgent: !isFollower, by: deadline)
+        await restartWatchIfServerChanged()
+        session.recordCreation(grant.id, ttl: ttl, sent: sent, validity: grant.validity)
         return grant.id
     }
 
-    package func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
-        await leading(name, .race, by: deadline)
+    package func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
+        await claimLeaderKey(name, .race, by: deadline)
     }
 
     /// Renews the leader lock. Normally only the session is renewed, because a change to the key would wake the other
@@ -58,15 +58,15 @@ extension LeasedKeys {
     /// A successful session renewal is not sufficient. An operator might have deleted or changed the key, or a server
     /// with a hung disk might have renewed a session that the other servers have expired. Each renewal is therefore
     /// followed by a quorum read, and it counts only if the DCS leader did not change in between.
-    package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
-        do throws(StoreFailure) {
+    package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
+        do throws(DCSError) {
             for _ in 0..<Self.attempts {
                 let term = await server.term
-                let session = try await keepSession(isForced: true, by: deadline)
+                let session = try await keepSessionAlive(isForced: true, by: deadline)
                 let validity = self.session.validity
                 let keys = try await newestKeys(by: deadline)
                 guard let key = keys[ClusterKey.leader], key.value == name, key.session == session else {
-                    return await leading(name, .renewal, by: deadline)
+                    return await claimLeaderKey(name, .renewal, by: deadline)
                 }
                 if await server.term == term { return .held(for: validity) }
             }
@@ -74,60 +74,60 @@ extension LeasedKeys {
             return .unknown(error)
         }
         return .unknown(
-            StoreFailure(.unavailable, "\(kind): its servers change their leader faster than a session is renewed"))
+            DCSError(.unavailable, "\(kind): its servers change their leader faster than a session is renewed"))
     }
 
     private static var attempts: Int { 5 }
 
     /// Confirms a leader key that was written under a previously renewed session. The lock is valid for the granted
     /// time only if the DCS is still in `term`. Otherwise the session is renewed again.
-    private func won(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
-        -> LeaderKeyAnswer
+    private func confirmAcquisition(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
+        -> LeaderLockResponse
     {
         await server.term == term ? .held(for: validity) : await renewLeader(name, by: deadline)
     }
 
     /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
     /// moved to the current one.
-    private func leading(_ name: String, _ claim: LeaderClaim, by deadline: Moment) async -> LeaderKeyAnswer {
+    private func claimLeaderKey(_ name: String, _ claim: LeaderClaim, by deadline: Moment) async -> LeaderLockResponse {
         let key = ClusterKey.leader
-        var losses = 0
-        do throws(StoreFailure) {
+        var failedAttempts = 0
+        do throws(DCSError) {
             var takesOver = claim == .renewal
-            while losses < 3 {
+            while failedAttempts < 3 {
                 let term = await server.term
-                let session = try await keepSession(isForced: true, by: deadline)
+                let session = try await keepSessionAlive(isForced: true, by: deadline)
                 let validity = self.session.validity
                 let write = KeyWrite(key, if: takesOver ? .value(name) : .absent, [.put(key, name, session: session)])
                 switch try await send(write, by: deadline) {
                 case .done(let revision, _):
-                    wonLeader = KeyVersion(revision)
-                    return await won(name, for: validity, since: term, by: deadline)
+                    acquiredLeaderVersion = KeyVersion(revision)
+                    return await confirmAcquisition(name, for: validity, since: term, by: deadline)
                 case .refused(let found?, _):
                     if found.stored.value != name { return .lostTo(MemberName(found.stored.value)) }
                     if found.stored.session == session {
-                        wonLeader = found.stored.version
-                        return await won(name, for: validity, since: term, by: deadline)
+                        acquiredLeaderVersion = found.stored.version
+                        return await confirmAcquisition(name, for: validity, since: term, by: deadline)
                     }
                     takesOver = true
                 case .refused(nil, _):
                     if claim == .renewal { return .lostTo(nil) }
                     // The key disappeared during the attempt to move it to this session, so any member can acquire it.
                     takesOver = false
-                case .sessionLost: self.session.lost()
+                case .sessionLost: self.session.markLost()
                 }
-                losses += 1
+                failedAttempts += 1
             }
         } catch {
             return .unknown(error)
         }
-        return .unknown(StoreFailure(.unavailable, "\(kind): the leader key changes faster than it can be taken"))
+        return .unknown(DCSError(.unavailable, "\(kind): the leader key changes faster than it can be taken"))
     }
 
     package func takeOver(
         _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
         by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    ) async -> LeaderLockResponse {
         guard let holder, !abilities.contains(.transactions) else {
             return await takeLeaderKey(name, ifKey: key, is: .version(version), writing: value, by: deadline)
         }
@@ -143,29 +143,29 @@ extension LeasedKeys {
     /// condition.
     private func takeLeaderKey(
         _ name: String, ifKey key: String, is condition: WriteCondition, writing value: String, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    ) async -> LeaderLockResponse {
         let others: [KeyWrite.Operation] = key == ClusterKey.leader ? [] : [.put(key, value, session: nil)]
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             for _ in 0..<3 {
                 let term = await server.term
-                let session = try await keepSession(isForced: true, by: deadline)
+                let session = try await keepSessionAlive(isForced: true, by: deadline)
                 let validity = self.session.validity
                 let write = KeyWrite(key, if: condition, [.put(ClusterKey.leader, name, session: session)] + others)
                 switch try await send(write, by: deadline) {
                 case .done(let revision, _):
-                    wonLeader = KeyVersion(revision)
-                    return await won(name, for: validity, since: term, by: deadline)
+                    acquiredLeaderVersion = KeyVersion(revision)
+                    return await confirmAcquisition(name, for: validity, since: term, by: deadline)
                 // Only this member writes this value, so an earlier attempt succeeded and its response was lost.
                 case .refused(let found?, wasRepeated: true) where found.stored.value == value:
                     return await renewLeader(name, by: deadline)
                 case .refused: return .lostTo(nil)
-                case .sessionLost: self.session.lost()
+                case .sessionLost: self.session.markLost()
                 }
             }
         } catch {
             return .unknown(error)
         }
-        return .unknown(StoreFailure(.unavailable, "\(kind): the new session is lost already"))
+        return .unknown(DCSError(.unavailable, "\(kind): the new session is lost already"))
     }
 
     /// Deletes the leader key only at its current version. The request might arrive after the caller has timed out. By
@@ -177,8 +177,8 @@ extension LeasedKeys {
         let operations =
             keys.map { KeyWrite.Operation.put($0.key, $0.value, session: nil) } + [.delete(ClusterKey.leader)]
         // No key has version -1, so the write is rejected and the rejection includes the actual version.
-        var version = wonLeader ?? KeyVersion(-1)
-        do throws(StoreFailure) {
+        var version = acquiredLeaderVersion ?? KeyVersion(-1)
+        do throws(DCSError) {
             for _ in 0..<4 {
                 switch try await send(KeyWrite(ClusterKey.leader, if: .version(version), operations), by: deadline) {
                 case .done(let revision, _): return .written(KeyVersion(revision))
@@ -192,6 +192,6 @@ extension LeasedKeys {
         } catch {
             return .unknown(error)
         }
-        return .unknown(StoreFailure(.unavailable, "\(kind): the leader key changes faster than it can be released"))
+        return .unknown(DCSError(.unavailable, "\(kind): the leader key changes faster than it can be released"))
     }
 }

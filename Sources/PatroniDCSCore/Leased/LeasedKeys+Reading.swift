@@ -10,17 +10,17 @@ extension LeasedKeys {
     /// The longest expected delay between a write and its watch event.
     private static var eventDelay: Duration { .milliseconds(100) }
 
-    package func readAll(isNewest: Bool, by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey] {
-        if isControl { return try await read(isNewest: true, by: deadline).keys }
+    package func readAll(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
+        if isControlClient { return try await read(isNewest: true, by: deadline).keys }
         startWatch()
         if isNewest { return try await readFromServer(isNewest: true, by: deadline) }
-        let patience = min(deadline, time.now + Self.eventDelay)
-        while view.confirmedAt != nil, view.lacksOwnWrites, time.now < patience {
+        let waitDeadline = min(deadline, time.now + Self.eventDelay)
+        while cache.confirmedAt != nil, cache.lacksOwnWrites, time.now < waitDeadline {
             await time.sleep(until: time.now + .milliseconds(2))
         }
         await confirmWithSession(by: deadline)
         // The leader renews immediately after this read, which either confirms the cache or shows that it is stale.
-        if view.isFresh(time.now, within: session.interval + .seconds(2)) { return view.keys }
+        if cache.isFresh(time.now, within: session.interval + .seconds(2)) { return cache.keys }
         return try await readFromServer(by: deadline)
     }
 
@@ -28,9 +28,9 @@ extension LeasedKeys {
     @discardableResult
     func readFromServer(
         isNewest: Bool = false, by deadline: Moment
-    ) async throws(StoreFailure) -> [String: StoredKey] {
-        let (wasConfirmed, generation) = (view.confirmedAt != nil, streamNumber)
-        let (least, known) = (view.minimum, view.revision ?? 0)
+    ) async throws(DCSError) -> [String: StoredKey] {
+        let (wasConfirmed, generation) = (cache.confirmedAt != nil, streamNumber)
+        let (least, known) = (cache.minimumRevision, cache.revision ?? 0)
         var (sent, isNewest) = (time.now, isNewest)
         var term = await server.term
         var read = try await read(isNewest: isNewest, by: deadline)
@@ -40,35 +40,35 @@ extension LeasedKeys {
             term = await server.term
             read = try await self.read(isNewest: true, by: deadline)
         }
-        if isNewest { proof = Proof(moment: sent, term: term) }
-        let isOvertaken = (view.revision ?? 0) > read.revision
+        if isNewest { quorumConfirmation = QuorumConfirmation(moment: sent, term: term) }
+        let isOvertaken = (cache.revision ?? 0) > read.revision
         // A quorum read returns an older revision than one already seen only if the DCS cluster was rebuilt.
-        let isMadeAnew = isNewest && read.revision < max(least, known)
-        if isMadeAnew { restartWatch() }
+        let wasRebuilt = isNewest && read.revision < max(least, known)
+        if wasRebuilt { restartWatch() }
         // Compare the keys themselves, because changes to some keys produce no change notification.
-        let isMissingSome = wasConfirmed && !isOvertaken && view.keys != read.keys
-        for change in view.replace(read.keys, at: read.revision, isNewest: isMadeAnew) { news.yield(change) }
+        let isMissingSome = wasConfirmed && !isOvertaken && cache.keys != read.keys
+        for change in cache.replace(read.keys, at: read.revision, isNewest: wasRebuilt) { changeContinuation.yield(change) }
         if isStreaming, streamNumber == generation {
-            view.confirm(sent)
-            if isMissingSome { examineWatch() }
+            cache.confirm(sent)
+            if isMissingSome { restartWatchIfStalled() }
         }
         // If events arrived while the response was in transit, the cache is newer than the response.
-        return isOvertaken && !isMadeAnew ? view.keys : read.keys
+        return isOvertaken && !wasRebuilt ? cache.keys : read.keys
     }
 
-    private func read(isNewest: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
-        let reading = try await server.read(isNewest: isNewest, isUrgent: !isPatient, by: deadline)
-        await followServer()
+    private func read(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
+        let reading = try await server.read(isNewest: isNewest, isUrgent: !isFollower, by: deadline)
+        await restartWatchIfServerChanged()
         return reading
     }
 
     /// Restarts the watch unless it soon reports the changes that a read has revealed. Such a stream has failed without
     /// being closed.
-    private func examineWatch() {
-        let (number, heard) = (streamNumber, messagesHeard)
+    private func restartWatchIfStalled() {
+        let (number, heard) = (streamNumber, receivedMessageCount)
         Task {
             await time.sleep(until: time.now + Self.eventDelay * 5)
-            guard number == streamNumber, heard == messagesHeard, !isClosed else { return }
+            guard number == streamNumber, heard == receivedMessageCount, !isClosed else { return }
             logger.info("\(kind): the watch has missed something, starting it anew")
             restartWatch()
         }
@@ -85,7 +85,7 @@ extension LeasedKeys {
             while !Task.isCancelled {
                 guard let self else { return }
                 failures = await self.runStream(number, failures)
-                if failures > 0 { await self.pause(failures) }
+                if failures > 0 { await self.backOff(failures) }
             }
         }
     }
@@ -100,29 +100,29 @@ extension LeasedKeys {
         watch = nil
         streamNumber += 1
         isStreaming = false
-        view.doubt()
+        cache.markUnconfirmed()
     }
 
     /// Waits before reconnecting. The delay has jitter, so that members do not all reconnect at once.
-    private func pause(_ failures: Int) async {
-        await time.sleep(until: time.now + time.spread(.pause(after: failures, isUrgent: !isPatient)))
+    private func backOff(_ failures: Int) async {
+        await time.sleep(until: time.now + time.jittered(.backoff(after: failures, isUrgent: !isFollower)))
     }
 
     /// Runs one watch connection and returns the number of consecutive failures.
     private func runStream(_ number: Int, _ failures: Int) async -> Int {
         let deadline = time.now + max(.seconds(1), session.timings.retryTimeout / 3)
         guard number == streamNumber, !isClosed else { return 0 }
-        var heardSomething = false
-        do throws(StoreFailure) {
-            if view.revision == nil {
+        var receivedMessage = false
+        do throws(DCSError) {
+            if cache.revision == nil {
                 // After a gap in the history, only a quorum read is reliable.
-                _ = try await readFromServer(isNewest: proof != nil, by: deadline)
+                _ = try await readFromServer(isNewest: quorumConfirmation != nil, by: deadline)
                 guard number == streamNumber else { return 0 }
             }
             watchGeneration = await server.generation
-            try await server.watch(from: (view.revision ?? 0) + 1, attempt: failures, by: deadline) { message in
-                guard number == streamNumber, take(message) else { return false }
-                heardSomething = true
+            try await server.watch(from: (cache.revision ?? 0) + 1, attempt: failures, by: deadline) { message in
+                guard number == streamNumber, handle(message) else { return false }
+                receivedMessage = true
                 return true
             }
         } catch {
@@ -130,29 +130,29 @@ extension LeasedKeys {
         }
         if number == streamNumber {
             isStreaming = false
-            view.doubt()
+            cache.markUnconfirmed()
         }
-        return heardSomething ? 1 : failures + 1
+        return receivedMessage ? 1 : failures + 1
     }
 
     /// Processes a watch message. Returns false if the stream is no longer usable.
-    private func take(_ message: KeyMessage) -> Bool {
+    private func handle(_ message: KeyWatchMessage) -> Bool {
         switch message {
         case .created:
             isStreaming = true
-            view.resume()
+            cache.resume()
         case .progress: break
         case .events(let events):
-            messagesHeard += 1
-            for change in view.apply(events) { news.yield(change) }
+            receivedMessageCount += 1
+            for change in cache.apply(events) { changeContinuation.yield(change) }
         case .state(let reading):
-            messagesHeard += 1
-            for change in view.replace(reading.keys, at: reading.revision, isNewest: false) { news.yield(change) }
+            receivedMessageCount += 1
+            for change in cache.replace(reading.keys, at: reading.revision, isNewest: false) { changeContinuation.yield(change) }
         case .ended(let reason, let isCompacted):
             logger.info("\(kind): the watch ended: \(reason)")
             if isCompacted {
-                view.forget()
-                news.yield(.missedSome)
+                cache.invalidate()
+                changeContinuation.yield(.eventsMissed)
             }
             return false
         }

@@ -6,13 +6,13 @@ import PatroniSupport
 extension LeasedKeys {
     /// Sends a write. If it is rejected but an earlier attempt might have been applied, `found` determines the outcome
     /// from the current state of the key.
-    func writing(
+    func performWrite(
         underSession: Bool = false, by deadline: Moment, _ make: (_ session: String?) -> KeyWrite,
-        found judge: (FoundKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }
+        found judge: (ExistingKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }
     ) async -> WriteOutcome {
         var hasRenewedSession = false
         while true {
-            do throws(StoreFailure) {
+            do throws(DCSError) {
                 let session = underSession ? try await self.session(by: deadline) : nil
                 switch try await send(make(session), by: deadline) {
                 case .done(let revision, _): return .written(KeyVersion(revision))
@@ -20,9 +20,9 @@ extension LeasedKeys {
                     // Only this process writes under its session, so the key might be the result of an earlier attempt.
                     return key == nil || wasRepeated || session != nil ? judge(key, session) : .conflict
                 case .sessionLost:
-                    self.session.lost()
+                    self.session.markLost()
                     if hasRenewedSession {
-                        throw StoreFailure(.unavailable, "\(kind): the new session is lost already")
+                        throw DCSError(.unavailable, "\(kind): the new session is lost already")
                     }
                     hasRenewedSession = true
                 }
@@ -32,21 +32,21 @@ extension LeasedKeys {
         }
     }
 
-    func send(_ write: KeyWrite, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
-        let isUrgent = !isPatient || write.condition != .always
+    func send(_ write: KeyWrite, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
+        let isUrgent = !isFollower || write.condition != .always
         let written = try await server.write(write, isUrgent: isUrgent, by: deadline)
-        await followServer()
+        await restartWatchIfServerChanged()
         switch written {
-        case .done(let revision, let hasChanged): if hasChanged { view.expect(revision) }
+        case .done(let revision, let hasChanged): if hasChanged { cache.recordWrite(revision) }
         // Another client wrote the key first, so the cache is stale (DCS-103).
-        case .refused: view.doubt()
+        case .refused: cache.markUnconfirmed()
         case .sessionLost: break
         }
         return written
     }
 
     /// Restarts the watch if the client has switched to another server.
-    func followServer() async {
+    func restartWatchIfServerChanged() async {
         if watch != nil, await server.generation != watchGeneration { restartWatch() }
     }
 }

@@ -10,55 +10,55 @@ import PatroniSupport
 /// a model of the servers.
 package actor LeasedKeys: KeyBackend {
     package nonisolated let kind: String
-    package nonisolated var abilities: StoreAbilities { server.abilities }
-    package nonisolated let changes: AsyncStream<StoreChange>
+    package nonisolated var abilities: DCSCapabilities { server.abilities }
+    package nonisolated let changes: AsyncStream<DCSChange>
     nonisolated let time: any TimeSource
     package nonisolated let server: any KeyServer
     /// True for `patronictl`, which reads once and exits, so no watch is started.
-    let isControl: Bool
+    let isControlClient: Bool
     let logger: Logger
-    let news: AsyncStream<StoreChange>.Continuation
+    let changeContinuation: AsyncStream<DCSChange>.Continuation
     var session: KeySession<String>
     var isSessionBusy = false
     /// The version of the leader key when this process last acquired it.
-    var wonLeader: KeyVersion?
-    var view = KeyView()
+    var acquiredLeaderVersion: KeyVersion?
+    var cache = KeyCache()
     /// The revision from the last renewal. It is cleared once the cache has been compared with it.
-    var sighting: Sighting?
+    var observedRevision: ObservedRevision?
     /// The last comparison of the cache with a quorum read.
-    var proof: Proof?
+    var quorumConfirmation: QuorumConfirmation?
     var watch: Task<Void, Never>?
     /// The sequence number of the current stream. Messages from earlier streams are ignored.
     var streamNumber = 0
     /// Whether a server has accepted the current stream and the stream has not ended.
     var isStreaming = false
     /// The number of messages with events, across all streams.
-    var messagesHeard = 0
+    var receivedMessageCount = 0
     /// The value of the server's `generation` when the stream was opened.
     var watchGeneration = 0
     var isClosed = false
 
     package init(
-        _ server: any KeyServer, timings: StoreTimings, isControl: Bool = false, time: any TimeSource, logger: Logger
+        _ server: any KeyServer, timings: DCSTimings, isControlClient: Bool = false, time: any TimeSource, logger: Logger
     ) {
         self.server = server
         kind = server.kind
-        session = KeySession(timings, isSparing: server.provesCopies)
-        self.isControl = isControl
+        session = KeySession(timings, reducesRenewals: server.supportsCacheValidation)
+        self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
         // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
-        (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
+        (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
-    deinit { news.finish() }
+    deinit { changeContinuation.finish() }
 
     // MARK: Ordinary keys
 
     package func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
-        await writing(underSession: underSession, by: deadline) { session in
+        await performWrite(underSession: underSession, by: deadline) { session in
             KeyWrite(key, if: condition, [.put(key, value, session: session)])
         } found: { found, session in
             // If the key matches, an earlier attempt succeeded and its response was lost.
@@ -68,11 +68,11 @@ package actor LeasedKeys: KeyBackend {
     }
 
     package func delete(_ key: String, by deadline: Moment) async -> WriteOutcome {
-        await writing(by: deadline) { _ in KeyWrite(key, [.delete(key)]) }
+        await performWrite(by: deadline) { _ in KeyWrite(key, [.delete(key)]) }
     }
 
     package func deleteAll(by deadline: Moment) async -> WriteOutcome {
-        await writing(by: deadline) { _ in KeyWrite("", [.deleteAll]) }
+        await performWrite(by: deadline) { _ in KeyWrite("", [.deleteAll]) }
     }
 
     /// Claims the initialize key. The key is first attached to this client's session, which distinguishes it from other
@@ -81,17 +81,17 @@ package actor LeasedKeys: KeyBackend {
         let key = ClusterKey.initialize
         let claim = await put(key, "", underSession: true, if: .absent, by: deadline)
         guard case .written(let version?) = claim else { return claim }
-        return await writing(by: deadline) { _ in
+        return await performWrite(by: deadline) { _ in
             KeyWrite(key, if: .version(version), [.put(key, "", session: nil)])
         } found: { found, _ in
-            found?.created == version.number && found?.stored.session == nil
+            found?.creationRevision == version.number && found?.stored.session == nil
                 ? .written(found?.stored.version) : .conflict
         }
     }
 
     // MARK: Lifecycle
 
-    package func use(_ timings: StoreTimings) async {
+    package func use(_ timings: DCSTimings) async {
         session.use(timings)
         await server.use(timings)
     }
@@ -99,7 +99,7 @@ package actor LeasedKeys: KeyBackend {
     package func close() async {
         isClosed = true
         stopWatching()
-        news.finish()
+        changeContinuation.finish()
         await server.close()
     }
 }

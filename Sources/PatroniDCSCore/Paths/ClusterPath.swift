@@ -12,7 +12,7 @@ package struct ClusterPath: Sendable, Hashable {
         prefix = (space.isEmpty ? "/" : "/\(space)/") + cluster.scope + "/" + group
     }
 
-    package func full(_ key: String) -> String { prefix + key }
+    package func absolute(_ key: String) -> String { prefix + key }
 
     /// Returns the key relative to the cluster path, or nil if the path does not belong to this cluster.
     package func relative(_ path: String) -> String? {
@@ -21,5 +21,5 @@ package struct ClusterPath: Sendable, Hashable {
     }
 
     /// The exclusive end of the key range: the prefix with its last byte, a slash, incremented by one.
-    package var end: String { String(prefix.dropLast()) + "0" }
+    package var rangeEnd: String { String(prefix.dropLast()) + "0" }
 }

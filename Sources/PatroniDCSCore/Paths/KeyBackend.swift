@@ -31,15 +31,15 @@ package enum WriteCondition: Sendable, Hashable {
 /// the outcome of the write until the deadline, and reports `unknown` if it cannot.
 package protocol KeyBackend: Sendable {
     var kind: String { get }
-    var abilities: StoreAbilities { get }
-    var changes: AsyncStream<StoreChange> { get }
+    var abilities: DCSCapabilities { get }
+    var changes: AsyncStream<DCSChange> { get }
 
     /// Returns a consistent snapshot of all keys, including this client's successful writes. If `isNewest` is true, it
     /// includes every acknowledged write. Otherwise it can come from a cache.
-    func readAll(isNewest: Bool, by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey]
+    func readAll(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> [String: StoredKey]
 
     /// Returns the ID of a valid session. The session is renewed if that is due, and re-created if it was lost.
-    func session(by deadline: Moment) async throws(StoreFailure) -> String
+    func session(by deadline: Moment) async throws(DCSError) -> String
 
     func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
@@ -47,8 +47,8 @@ package protocol KeyBackend: Sendable {
     /// Deleting a key that does not exist succeeds.
     func delete(_ key: String, by deadline: Moment) async -> WriteOutcome
 
-    func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer
-    func renewLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer
+    func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse
+    func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse
     /// Atomically deletes the leader key and writes `keys`, provided that `name` holds the lock.
     func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
@@ -57,11 +57,11 @@ package protocol KeyBackend: Sendable {
     func takeOver(
         _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion: KeyVersion,
         by deadline: Moment
-    ) async -> LeaderKeyAnswer
+    ) async -> LeaderLockResponse
     /// Creates the empty initialize key. Exactly one of several concurrent claims returns `written`.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome
     func deleteAll(by deadline: Moment) async -> WriteOutcome
 
-    func use(_ timings: StoreTimings) async
+    func use(_ timings: DCSTimings) async
     func close() async
 }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniPorts
 
-extension StoreChange {
+extension DCSChange {
     /// Creates the notification for a change of `key` from `before` to `after`. Fails if no member reacts to the
     /// change.
     package init?(key: String, before: String?, after: String?) {
@@ -27,12 +27,12 @@ extension StoreChange {
     /// Returns the changes between two snapshots.
     package static func between(
         _ before: [String: StoredKey], _ after: [String: StoredKey], comparingVersions: Bool = true
-    ) -> [StoreChange] {
+    ) -> [DCSChange] {
         let keys = Set(before.keys).union(after.keys).sorted()
         return keys.compactMap { key in
             let (old, new) = (before[key], after[key])
             if old?.value == new?.value, !comparingVersions || old?.version == new?.version { return nil }
-            return StoreChange(key: key, before: old?.value, after: new?.value)
+            return DCSChange(key: key, before: old?.value, after: new?.value)
         }
     }
 }

@@ -11,66 +11,66 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     package private(set) var renewedAt: Moment?
     /// How long the DCS keeps the session without a renewal. This is the granted TTL, not the requested one.
     package private(set) var validity: Duration
-    package private(set) var timings: StoreTimings
+    package private(set) var timings: DCSTimings
     /// If true, non-leaders renew every second HA cycle and use a session that lasts one cycle longer. They tolerate
     /// the same number of failed renewals before their keys are deleted.
-    private let isSparing: Bool
+    private let reducesRenewals: Bool
     /// Whether the current session lasts one HA cycle longer than `ttl`.
-    private var isLong = false
+    private var isExtended = false
 
-    package init(_ timings: StoreTimings, isSparing: Bool = false) {
+    package init(_ timings: DCSTimings, reducesRenewals: Bool = false) {
         self.timings = timings
-        self.isSparing = isSparing
+        self.reducesRenewals = reducesRenewals
         validity = timings.ttl
     }
 
     /// The time between two renewals.
-    package var interval: Duration { isLong ? timings.loopWait * 2 : timings.loopWait }
+    package var interval: Duration { isExtended ? timings.loopWait * 2 : timings.loopWait }
 
     /// The session age at which renewal is due. HA cycles are not exactly `loop_wait` apart, and renewing slightly
     /// early is better than renewing one cycle late.
     private var renewalAge: Duration { interval * 9 / 10 }
 
-    private var longTTL: Duration { isSparing ? timings.ttl + timings.loopWait : timings.ttl }
+    private var extendedTTL: Duration { reducesRenewals ? timings.ttl + timings.loopWait : timings.ttl }
 
     package enum Step: Sendable, Hashable {
         case use(ID)
         case renew(ID)
-        case make(ttl: Duration)
+        case create(ttl: Duration)
     }
 
     /// Returns the first step of a call that requires a valid session. `isForced` is true for the leader key, which
     /// must not outlast `ttl`. `follows` is true if another member holds the leader lock.
-    package func next(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
-        let wanted = follows && !isForced ? longTTL : timings.ttl
-        guard let id else { return .make(ttl: wanted) }
-        if isForced { return isLong ? .make(ttl: wanted) : .renew(id) }
+    package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
+        let wanted = follows && !isForced ? extendedTTL : timings.ttl
+        guard let id else { return .create(ttl: wanted) }
+        if isForced { return isExtended ? .create(ttl: wanted) : .renew(id) }
         guard renewedAt.map({ now - $0 >= renewalAge }) ?? true else { return .use(id) }
-        return wanted > timings.ttl && !isLong ? .make(ttl: wanted) : .renew(id)
+        return wanted > timings.ttl && !isExtended ? .create(ttl: wanted) : .renew(id)
     }
 
     /// Records a renewal. `sent` is the time just before the request, because the DCS cannot start its own timer any
     /// earlier.
-    package mutating func renewed(_ id: ID, sent: Moment, validity: Duration) {
+    package mutating func recordRenewal(_ id: ID, sent: Moment, validity: Duration) {
         guard self.id == id else { return }
         (renewedAt, self.validity) = (sent, validity)
     }
 
     /// Records a new session. `ttl` is the requested TTL. If the settings have changed in the meantime, the session is
     /// used for one call only and the next call creates another.
-    package mutating func made(_ id: ID, ttl: Duration, sent: Moment, validity: Duration) {
-        guard ttl == timings.ttl || ttl == longTTL else { return lost() }
+    package mutating func recordCreation(_ id: ID, ttl: Duration, sent: Moment, validity: Duration) {
+        guard ttl == timings.ttl || ttl == extendedTTL else { return markLost() }
         (self.id, renewedAt, self.validity) = (id, sent, validity)
-        isLong = ttl != timings.ttl
+        isExtended = ttl != timings.ttl
     }
 
-    package mutating func lost() { (id, renewedAt, isLong) = (nil, nil, false) }
+    package mutating func markLost() { (id, renewedAt, isExtended) = (nil, nil, false) }
 
     /// Applies new timings. Most DCS types cannot change the TTL of an existing session, so the keys move to a new
     /// session and the old one expires (DCS-096).
-    package mutating func use(_ timings: StoreTimings, keepsSession: Bool = false) {
-        let isOther = timings.ttl != self.timings.ttl || isLong && timings.loopWait != self.timings.loopWait
-        if isOther { if keepsSession { renewedAt = nil } else { lost() } }
+    package mutating func use(_ timings: DCSTimings, keepsSession: Bool = false) {
+        let ttlChanged = timings.ttl != self.timings.ttl || isExtended && timings.loopWait != self.timings.loopWait
+        if ttlChanged { if keepsSession { renewedAt = nil } else { markLost() } }
         self.timings = timings
     }
 }

@@ -5,8 +5,8 @@ import PatroniPorts
 import PatroniSupport
 
 /// Requires that the cluster path of this instance does not include a group.
-extension PathStore: GroupStore {
-    package func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster] {
+extension PathDCS: CitusGroupReader {
+    package func readGroups(by deadline: Moment) async throws(DCSError) -> [Int: Cluster] {
         var groups: [Int: [String: StoredKey]] = [:]
         for (path, key) in try await backend.readAll(isNewest: true, by: deadline) {
             let parts = path.split(separator: "/", maxSplits: 1)

@@ -3,20 +3,20 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension PathStore {
+extension PathDCS {
     package func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.member(member)
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             let session = try await backend.session(by: deadline)
-            if let published, published.value == value, let stored = known[key], stored.session == session,
-                stored.value == published.text
+            if let publishedMember, publishedMember.value == value, let stored = cachedKeys[key], stored.session == session,
+                stored.value == publishedMember.text
             {
                 return .written(stored.version)
             }
             let text = value.text()
-            published = (value, text)
+            publishedMember = (value, text)
             let outcome = await backend.put(key, text, underSession: true, if: .always, by: deadline)
-            fold(key, text, outcome, session: session)
+            recordWrite(key, text, outcome, session: session)
             return outcome
         } catch {
             return .unknown(error)
@@ -28,8 +28,8 @@ extension PathStore {
     }
 
     package func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
-        let merged = status.over(cluster.status)
-        if let stored = known[ClusterKey.status], cluster.status == merged { return .written(stored.version) }
+        let merged = status.merged(over: cluster.status)
+        if let stored = cachedKeys[ClusterKey.status], cluster.status == merged { return .written(stored.version) }
         if needsLegacyOptime, let position = merged.position {
             let legacy = await put(ClusterKey.leaderOptime, String(position.number), if: .always, deadline)
             if !legacy.isWritten { return legacy }
@@ -60,13 +60,13 @@ extension PathStore {
     private func replace<Value: Equatable>(
         _ key: String, _ text: String, over last: Value?, _ deadline: Moment, reading: (String) -> Value?
     ) async -> WriteOutcome {
-        let stored = known[key]
+        let stored = cachedKeys[key]
         guard stored.flatMap({ reading($0.value) }) == last else { return .conflict }
         return await put(key, text, if: stored.map { .version($0.version) } ?? .absent, deadline)
     }
 
     package func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
-        if let stored = known[ClusterKey.failsafe], cluster.failsafe == members { return .written(stored.version) }
+        if let stored = cachedKeys[ClusterKey.failsafe], cluster.failsafe == members { return .written(stored.version) }
         return await put(ClusterKey.failsafe, FailsafeMap.json(members).text(), if: .always, deadline)
     }
 

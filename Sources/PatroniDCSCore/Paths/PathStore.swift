@@ -6,83 +6,83 @@ import PatroniPorts
 import PatroniSupport
 
 /// One member's client for the keys of one cluster.
-package actor PathStore: ConfigurationStore {
+package actor PathDCS: DCSClient {
     package nonisolated let kind: String
-    package nonisolated let abilities: StoreAbilities
-    package nonisolated let changes: AsyncStream<StoreChange>
+    package nonisolated let capabilities: DCSCapabilities
+    package nonisolated let changes: AsyncStream<DCSChange>
     let member: MemberName
     package nonisolated let backend: any KeyBackend
     /// The keys from the last read, updated with this client's writes. They are used to detect redundant writes.
-    var known: [String: StoredKey] = [:]
+    var cachedKeys: [String: StoredKey] = [:]
     private var reader = ClusterReader()
     /// The last value written to this member's key, kept for a cheap comparison.
-    var published: (value: JSONObject, text: String)?
+    var publishedMember: (value: JSONObject, text: String)?
 
     package init(_ backend: any KeyBackend, member: MemberName) {
         self.backend = backend
         self.member = member
         kind = backend.kind
-        abilities = backend.abilities
+        capabilities = backend.abilities
         changes = backend.changes
     }
 
-    package func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
-        known = try await backend.readAll(isNewest: false, by: deadline)
+    package func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        cachedKeys = try await backend.readAll(isNewest: false, by: deadline)
         return cluster
     }
 
-    package func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster {
-        known = try await backend.readAll(isNewest: true, by: deadline)
+    package func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
+        cachedKeys = try await backend.readAll(isNewest: true, by: deadline)
         return cluster
     }
 
     /// The cluster state from the last read, including this client's writes.
-    var cluster: Cluster { reader.read(known) }
+    var cluster: Cluster { reader.read(cachedKeys) }
 
     // MARK: Leader key
 
-    package func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
+    package func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         await backend.acquireLeader(member.text, by: deadline)
     }
 
-    package func renewLeader(reporting _: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer {
+    package func renewLeader(reporting _: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
         await backend.renewLeader(member.text, by: deadline)
     }
 
     package func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         var keys: [(key: String, value: String)] = []
         if let position {
-            let status = ClusterStatus(position: position).over(cluster.status)
+            let status = ClusterStatus(position: position).merged(over: cluster.status)
             keys.append((ClusterKey.status, status.json.text()))
             if needsLegacyOptime { keys.append((ClusterKey.leaderOptime, String(position.number))) }
         }
         let outcome = await backend.releaseLeader(member.text, writing: keys, by: deadline)
         if outcome.isWritten {
-            known[ClusterKey.leader] = nil
-            for (key, value) in keys { fold(key, value, outcome) }
+            cachedKeys[ClusterKey.leader] = nil
+            for (key, value) in keys { recordWrite(key, value, outcome) }
         }
         return outcome
     }
 
     package func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    ) async -> LeaderLockResponse {
         await takeOver(from: nil, ClusterKey.sync, sync.json, version, deadline)
     }
 
-    package func succeed(
-        _ leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    package func takeOver(
+        from leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderLockResponse {
         await takeOver(from: leader, ClusterKey.successors, successors.json, version, deadline)
     }
 
     private func takeOver(
         from holder: MemberName?, _ key: String, _ value: JSONObject, _ version: KeyVersion, _ deadline: Moment
-    ) async -> LeaderKeyAnswer {
+    ) async -> LeaderLockResponse {
         let answer = await backend.takeOver(
             member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
         // The new versions of both keys are unknown until the next read.
-        (known[key], known[ClusterKey.leader]) = (nil, nil)
+        (cachedKeys[key], cachedKeys[ClusterKey.leader]) = (nil, nil)
         return answer
     }
 
@@ -101,7 +101,7 @@ package actor PathStore: ConfigurationStore {
     }
 
     package func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
-        let unreadable = known[ClusterKey.configuration].flatMap { key in
+        let unreadable = cachedKeys[ClusterKey.configuration].flatMap { key in
             StoredConfiguration.isReadable(key.value) ? nil : key.version
         }
         return await put(
@@ -118,7 +118,7 @@ package actor PathStore: ConfigurationStore {
         -> WriteOutcome
     {
         let key = ClusterKey.successors
-        let isCurrent = version != nil && (known[key]?.version ?? version) == version
+        let isCurrent = version != nil && (cachedKeys[key]?.version ?? version) == version
         let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
         // An etcd that has exceeded its quota still deletes keys, but older versions reject every transaction. Deleting the list
         // invalidates its version, as a write would. The delete is unconditional, so it proves nothing: the caller has to read
@@ -145,13 +145,13 @@ package actor PathStore: ConfigurationStore {
 
     package func deleteCluster(by deadline: Moment) async -> WriteOutcome {
         let outcome = await backend.deleteAll(by: deadline)
-        known = [:]
+        cachedKeys = [:]
         return outcome
     }
 
     // MARK: Lifecycle
 
-    package func use(_ timings: StoreTimings) async { await backend.use(timings) }
+    package func apply(_ timings: DCSTimings) async { await backend.use(timings) }
 
     package func close() async { await backend.close() }
 
@@ -161,25 +161,25 @@ package actor PathStore: ConfigurationStore {
         _ key: String, _ value: String, if condition: WriteCondition?, _ deadline: Moment
     ) async -> WriteOutcome {
         let outcome = await backend.put(key, value, underSession: false, if: condition ?? .always, by: deadline)
-        fold(key, value, outcome)
+        recordWrite(key, value, outcome)
         return outcome
     }
 
     func delete(_ key: String, _ deadline: Moment) async -> WriteOutcome {
         let outcome = await backend.delete(key, by: deadline)
-        if outcome.isWritten || outcome.isUnknown { known[key] = nil }
+        if outcome.isWritten || outcome.isUnknown { cachedKeys[key] = nil }
         return outcome
     }
 
     /// Updates the cached key after a write. If the outcome is unknown, the key is removed from the cache so that no
     /// later write is wrongly skipped.
-    func fold(_ key: String, _ value: String, _ outcome: WriteOutcome, session: String? = nil) {
+    func recordWrite(_ key: String, _ value: String, _ outcome: WriteOutcome, session: String? = nil) {
         switch outcome {
         case .written(let version):
-            known[key] = StoredKey(
-                value: value, version: version ?? known[key]?.version ?? KeyVersion(0), session: session)
+            cachedKeys[key] = StoredKey(
+                value: value, version: version ?? cachedKeys[key]?.version ?? KeyVersion(0), session: session)
         case .conflict: break
-        case .unknown: known[key] = nil
+        case .unknown: cachedKeys[key] = nil
         }
     }
 }

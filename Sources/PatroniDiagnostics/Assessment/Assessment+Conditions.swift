@@ -5,34 +5,34 @@ import PatroniSupport
 
 extension Assessment {
     /// Returns the member's data or WAL directory if its volume is full.
-    func fullVolume(of name: MemberName) -> String? { facts.answers[name]?.why?["full_volume"]?.string }
+    func fullVolume(of name: MemberName) -> String? { facts.responses[name]?.why?["full_volume"]?.string }
 
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
-    func applyDelay(of name: MemberName) -> String? { facts.answers[name]?.why?["apply_delay"]?.string }
+    func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.why?["apply_delay"]?.string }
 
-    func fullVolumeTrouble(of name: MemberName) -> Trouble? {
+    func fullVolumeProblem(of name: MemberName) -> Problem? {
         fullVolume(of: name).map { path in
-            Trouble(
-                brief: "volume is full", says: "The volume of \"\(path)\" on \(name) is full.",
-                todo: "Free up space or enlarge the volume, but delete nothing in the data directory.", isGrave: true)
+            Problem(
+                brief: "volume is full", message: "The volume of \"\(path)\" on \(name) is full.",
+                advice: "Free up space or enlarge the volume, but delete nothing in the data directory.", isSevere: true)
         }
     }
 
     /// One line for each delayed replica, so that its lag is not mistaken for a fault.
     var delayNotes: [String] {
-        members.filter { !$0.leads }.compactMap { member in
+        members.filter { !$0.isLeader }.compactMap { member in
             applyDelay(of: member.name).map { "\(member.name) is a delayed replica (recovery_min_apply_delay = \($0))" }
         }
     }
 
     /// Reports a failed base backup. The agent retries it forever, so the member's state alone would suggest progress.
-    func cloneTrouble(of name: MemberName) -> Trouble? {
-        guard let reason = facts.answers[name]?.why?["clone_failure"]?.string else { return nil }
-        let todo =
+    func cloneProblem(of name: MemberName) -> Problem? {
+        guard let reason = facts.responses[name]?.why?["clone_failure"]?.string else { return nil }
+        let advice =
             reason.contains("checksum")
             ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."
             : "Fix the error. The agent retries automatically."
-        return Trouble(
-            brief: "clone fails", says: "\(name) could not be cloned: \(reason).", todo: todo, isGrave: true)
+        return Problem(
+            brief: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice, isSevere: true)
     }
 }

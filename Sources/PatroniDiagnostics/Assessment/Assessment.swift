@@ -8,11 +8,11 @@ package struct Assessment: Sendable {
     /// The health of one member, for display.
     package struct Member: Sendable {
         package var name: MemberName
-        package var row: ClusterPage.Row?
-        package var leads = false
+        package var row: ClusterOverview.Row?
+        package var isLeader = false
         /// The member's agent is not responding. Its PostgreSQL might still be running.
-        package var isSilent = false
-        package var trouble: Trouble?
+        package var isUnreachable = false
+        package var problem: Problem?
         /// The member would take over if the leader failed.
         package var isCandidate = false
         /// The larger of the replay lag and the receive lag.
@@ -22,18 +22,18 @@ package struct Assessment: Sendable {
         var isFailingLeader = false
 
         package var level: Headline.Level {
-            if isFailingLeader || trouble?.isGrave == true { return .bad }
-            return trouble == nil ? .good : .warning
+            if isFailingLeader || problem?.isSevere == true { return .bad }
+            return problem == nil ? .good : .warning
         }
     }
 
-    package struct Trouble: Sendable, Hashable {
+    package struct Problem: Sendable, Hashable {
         /// A label of a few words, shown next to the member's name.
         package var brief: String
         /// The problem as a full sentence.
-        package var says: String
-        package var todo: String
-        package var isGrave = false
+        package var message: String
+        package var advice: String
+        package var isSevere = false
     }
 
     package let facts: ClusterFacts
@@ -41,58 +41,58 @@ package struct Assessment: Sendable {
     package private(set) var members: [Member] = []
     /// If true, advice names the key in `patronictl top` that performs it, such as " (p)". Otherwise it names the
     /// command.
-    let namesKeys: Bool
+    let showsHotkeys: Bool
 
     package var settings: ClusterSettings { facts.settings }
-    package var leader: Member? { members.first(where: \.leads) }
+    package var leader: Member? { members.first(where: \.isLeader) }
     package var candidates: [Member] { members.filter(\.isCandidate) }
 
-    package init(_ facts: ClusterFacts, namesKeys: Bool = false) {
+    package init(_ facts: ClusterFacts, showsHotkeys: Bool = false) {
         self.facts = facts
-        self.namesKeys = namesKeys
-        let rows = ClusterPage(cluster: facts.cluster, settings: facts.settings).rows
+        self.showsHotkeys = showsHotkeys
+        let rows = ClusterOverview(cluster: facts.cluster, settings: facts.settings).rows
         let leader = Self.leader(in: facts)
         let leading = rows.first { $0.name == leader }
         members = rows.map { member($0, leading) }
-        for (name, since) in facts.gone {
-            members.append(facts.answers[name]?.page == nil ? gone(name, since) : unlisted(name))
+        for (name, since) in facts.absentSince {
+            members.append(facts.responses[name]?.page == nil ? absentMember(name, since) : unregisteredMember(name))
         }
-        for name in missing { members.append(gone(name, nil)) }
+        for name in previouslyAbsentMembers { members.append(absentMember(name, nil)) }
         let departed = Set((etcdReports.first?.departed ?? []).map { MemberName($0).slotName })
-        members.removeAll { $0.row == nil && $0.isSilent && departed.contains($0.name.slotName) }
-        members.sort { $0.leads != $1.leads ? $0.leads : $0.name < $1.name }
+        members.removeAll { $0.row == nil && $0.isUnreachable && departed.contains($0.name.slotName) }
+        members.sort { $0.isLeader != $1.isLeader ? $0.isLeader : $0.name < $1.name }
     }
 
-    func key(_ letter: Character, _ command: String) -> String {
-        namesKeys ? " (\(letter))" : " (patronictl \(command))"
+    func actionHint(_ letter: Character, _ command: String) -> String {
+        showsHotkeys ? " (\(letter))" : " (patronictl \(command))"
     }
 
-    private func gone(_ name: MemberName, _ since: WallTime?) -> Member {
-        if let leader = Self.leader(in: facts), streams(name, from: leader) {
-            let trouble = Trouble(
-                brief: "not in the store", says: "\(name) streams, and its key is missing in the store.",
-                todo: "Look at \(name): does patroni run there, does the store answer it?", isGrave: true)
-            return Member(name: name, isSilent: true, trouble: trouble)
+    private func absentMember(_ name: MemberName, _ since: WallTime?) -> Member {
+        if let leader = Self.leader(in: facts), isStreaming(name, from: leader) {
+            let trouble = Problem(
+                brief: "not in the store", message: "\(name) streams, and its key is missing in the store.",
+                advice: "Look at \(name): does patroni run there, does the store answer it?", isSevere: true)
+            return Member(name: name, isUnreachable: true, problem: trouble)
         }
-        let length = since.map { (facts.at - $0).spoken }
-        let trouble = Trouble(
+        let length = since.map { (facts.at - $0).roundedDescription }
+        let trouble = Problem(
             brief: "gone" + (length.map { " for \($0)" } ?? ""),
-            says: length.map { "\(name) has been gone for \($0)." } ?? "\(name) is gone.",
-            todo: "Look at \(name): is its machine up, does patroni run there?", isGrave: true)
-        return Member(name: name, isSilent: true, trouble: trouble)
+            message: length.map { "\(name) has been gone for \($0)." } ?? "\(name) is gone.",
+            advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
+        return Member(name: name, isUnreachable: true, problem: trouble)
     }
 
-    private func unlisted(_ name: MemberName) -> Member {
-        let trouble = Trouble(
-            brief: "not in the store", says: "\(name) runs, and its key is missing in the store.",
-            todo: "It writes the key again as soon as the store answers it.")
-        return Member(name: name, trouble: trouble)
+    private func unregisteredMember(_ name: MemberName) -> Member {
+        let trouble = Problem(
+            brief: "not in the store", message: "\(name) runs, and its key is missing in the store.",
+            advice: "It writes the key again as soon as the store answers it.")
+        return Member(name: name, problem: trouble)
     }
 
     /// The members that disappeared before the observer started. They are recognized by their slots, which the leader
     /// retains for `member_slots_ttl`. Slot names are normalized, so the original member name is looked up in the DCS
     /// if it is still there.
-    private var missing: [MemberName] {
+    private var previouslyAbsentMembers: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
         let names =
@@ -107,40 +107,40 @@ package struct Assessment: Sendable {
     /// accepts writes is treated as the leader.
     static func leader(in facts: ClusterFacts) -> MemberName? {
         let named = facts.cluster.leaderName
-        guard facts.storeTrouble != nil else { return named }
-        if let named, facts.answers[named]?.takesWrites != false { return named }
-        return facts.answers.first { $0.value.takesWrites }?.key ?? named
+        guard facts.dcsError != nil else { return named }
+        if let named, facts.responses[named]?.acceptsWrites != false { return named }
+        return facts.responses.first { $0.value.acceptsWrites }?.key ?? named
     }
 
-    private func member(_ row: ClusterPage.Row, _ leader: ClusterPage.Row?) -> Member {
+    private func member(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?) -> Member {
         var member = Member(name: row.name, row: row)
-        let answer = facts.answers[row.name]
-        member.isSilent = answer?.silence != nil
-        member.leads = row.name == leader?.name
-        if member.leads {
+        let answer = facts.responses[row.name]
+        member.isUnreachable = answer?.requestError != nil
+        member.isLeader = row.name == leader?.name
+        if member.isLeader {
             // A standby leader reports its replication state instead of "running".
-            member.isFailingLeader = member.isSilent || row.state != "running" && !settings.isStandbyCluster
+            member.isFailingLeader = member.isUnreachable || row.state != "running" && !settings.isStandbyCluster
             return member
         }
         if let progress = row.progress {
             member.lag = [progress.current, progress.received, progress.replayed].compactMap(\.lag).max()
         }
-        member.trouble = trouble(row, leader, member)
-        let mayLead = facts.cluster.member(row.name)?.mayLead ?? false
+        member.problem = replicaProblem(row, leader, member)
+        let mayLead = facts.cluster.member(row.name)?.isEligibleForPromotion ?? false
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // Promotion resumes paused replay and replays all received WAL. A replica that is not streaming might still be
         // up to date.
-        let isHarmless = answer?.isReplayPaused == true || hasNearlyAll(row)
+        let isHarmless = answer?.isReplayPaused == true || isWithinMaximumLag(row)
         // A delayed replica can be missing WAL even if no problem is reported for it.
-        let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !hasNearlyAll(row)
-        let isFit = member.trouble == nil && !isStalled || isHarmless && member.trouble?.isGrave == false
+        let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
+        let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
-        member.isCandidate = isFit && !isOutdated && !member.isSilent && mayLead && isSafe
+        member.isCandidate = isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe
         return member
     }
 
     /// Whether the replica is running and its lag is at most `maximum_lag_on_failover`.
-    private func hasNearlyAll(_ row: ClusterPage.Row) -> Bool {
+    private func isWithinMaximumLag(_ row: ClusterOverview.Row) -> Bool {
         guard ["running", "in archive recovery"].contains(row.state), let lag = row.progress?.current.lag else {
             return false
         }
@@ -148,107 +148,107 @@ package struct Assessment: Sendable {
     }
 
     /// Returns the problem of a replica, or nil if it is healthy.
-    private func trouble(_ row: ClusterPage.Row, _ leader: ClusterPage.Row?, _ member: Member) -> Trouble? {
+    private func replicaProblem(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?, _ member: Member) -> Problem? {
         let name = row.name
-        if member.isSilent { return silence(of: name, leader) }
-        if let trouble = fullVolumeTrouble(of: name) ?? cloneTrouble(of: name) ?? trouble(withState: row) {
+        if member.isUnreachable { return unreachableProblem(of: name, leader) }
+        if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? problem(withState: row) {
             return trouble
         }
         let isDelayed = applyDelay(of: name) != nil
         // A replica that is not streaming reports the timeline of its last restart point, which can be much older.
         if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
-            return Trouble(
-                brief: "still on timeline \(own)", says: "\(name) is still on timeline \(own).",
-                todo: "Wait some seconds. If it stays so, patronictl why tells the reason.")
+            return Problem(
+                brief: "still on timeline \(own)", message: "\(name) is still on timeline \(own).",
+                advice: "Wait some seconds. If it stays so, patronictl why tells the reason.")
         }
-        if facts.answers[name]?.isReplayPaused == true {
-            let lag = member.lag.map { $0 > .zero ? ", \($0.short) behind" : "" } ?? ""
-            return Trouble(
-                brief: "replay is paused", says: "\(name) has paused replay\(lag): its readers see old data.",
-                todo: "SELECT pg_wal_replay_resume() on \(name) lets it go on.")
+        if facts.responses[name]?.isReplayPaused == true {
+            let lag = member.lag.map { $0 > .zero ? ", \($0.humanReadable) behind" : "" } ?? ""
+            return Problem(
+                brief: "replay is paused", message: "\(name) has paused replay\(lag): its readers see old data.",
+                advice: "SELECT pg_wal_replay_resume() on \(name) lets it go on.")
         }
-        let leaderRuns = leader.map { facts.answers[$0.name]?.silence == nil && $0.state != "stopped" } ?? false
+        let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
-        let reason = lacksStream ? ReportedTrouble(page: facts.answers[name]?.why) : nil
+        let reason = lacksStream ? ReportedTrouble(page: facts.responses[name]?.why) : nil
         // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
         // If the replica reports why it is not streaming, that reason also explains its lag.
         if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
-            return Trouble(
-                brief: "too far behind", says: "\(name) is \(lag.short) behind.",
-                todo: "If it does not catch up, look at disk and network of \(name).")
+            return Problem(
+                brief: "too far behind", message: "\(name) is \(lag.humanReadable) behind.",
+                advice: "If it does not catch up, look at disk and network of \(name).")
         }
         guard lacksStream else { return nil }
         let brief = row.state == "in archive recovery" ? "reads from the archive" : "does not stream"
         guard let reason else {
-            return Trouble(
-                brief: brief, says: "\(name) does not stream.",
-                todo: "Wait some seconds; then read the server's log on \(name).")
+            return Problem(
+                brief: brief, message: "\(name) does not stream.",
+                advice: "Wait some seconds; then read the server's log on \(name).")
         }
         if let (why, cure) = copyAdvice(for: name, in: reason.detail, needsReinit: reason.detailNeedsReinit) {
-            return Trouble(brief: "needs a new copy", says: "\(name) does not stream: \(why).", todo: cure)
+            return Problem(brief: "needs a new copy", message: "\(name) does not stream: \(why).", advice: cure)
         }
         let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
-        return Trouble(
-            brief: brief, says: "\(name) does not stream: \(reason.detail).",
-            todo: isLogin
+        return Problem(
+            brief: brief, message: "\(name) does not stream: \(reason.detail).",
+            advice: isLogin
                 ? "Make postgresql.authentication.replication in its configuration and the role's password the same."
                 : "Mend that.")
     }
 
-    private func streams(_ name: MemberName, from leader: MemberName) -> Bool {
-        facts.answers[leader]?.streams.contains { MemberName($0.name).matches(name) } ?? false
+    private func isStreaming(_ name: MemberName, from leader: MemberName) -> Bool {
+        facts.responses[leader]?.streams.contains { MemberName($0.name).matches(name) } ?? false
     }
 
-    private func silence(of name: MemberName, _ leader: ClusterPage.Row?) -> Trouble {
-        if let leader, streams(name, from: leader.name) {
-            return Trouble(
-                brief: "agent does not answer", says: "The agent of \(name) does not answer; its PostgreSQL streams.",
-                todo: "Look at the service patroni on \(name).", isGrave: true)
+    private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> Problem {
+        if let leader, isStreaming(name, from: leader.name) {
+            return Problem(
+                brief: "agent does not answer", message: "The agent of \(name) does not answer; its PostgreSQL streams.",
+                advice: "Look at the service patroni on \(name).", isSevere: true)
         }
-        return Trouble(
-            brief: "does not answer", says: "\(name) does not answer.",
-            todo: "Look at \(name): is its machine up, does patroni run there?", isGrave: true)
+        return Problem(
+            brief: "does not answer", message: "\(name) does not answer.",
+            advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
     }
 
-    private func trouble(withState row: ClusterPage.Row) -> Trouble? {
+    private func problem(withState row: ClusterOverview.Row) -> Problem? {
         let name = row.name
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
-            return Trouble(brief: "is being copied", says: "\(name) is being copied.", todo: "Wait until it is done.")
+            return Problem(brief: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
-            if let reason = failure(of: name) { return cannotStart(name, reason) }
-            return Trouble(brief: row.state, says: "\(name) is \(row.state).", todo: "Wait some seconds.")
+            if let reason = failureReason(of: name) { return startProblem(name, reason) }
+            return Problem(brief: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")
         case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .initdbFailed, .customBootstrapFailed:
-            if let reason = failure(of: name) { return cannotStart(name, reason, row.state) }
-            return Trouble(
-                brief: row.state, says: "PostgreSQL on \(name) \(Self.sentence(row.state)).",
-                todo: row.state == "stopped"
+            if let reason = failureReason(of: name) { return startProblem(name, reason, row.state) }
+            return Problem(
+                brief: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
+                advice: row.state == "stopped"
                     ? "Wait some seconds. If it stays so, read the server's log on \(name)."
                     : "Read the server's log on \(name).",
-                isGrave: true)
+                isSevere: true)
         case .running, nil: return nil
         }
     }
 
-    private func cannotStart(
+    private func startProblem(
         _ name: MemberName, _ reason: String, _ state: String = MemberState.startFailed.rawValue
-    ) -> Trouble {
-        let says = "PostgreSQL on \(name) \(Self.sentence(state))"
-        let needsReinit = ReportedTrouble(page: facts.answers[name]?.why)?.needsReinit == true
+    ) -> Problem {
+        let says = "PostgreSQL on \(name) \(Self.statePhrase(state))"
+        let needsReinit = ReportedTrouble(page: facts.responses[name]?.why)?.needsReinit == true
         if let (why, cure) = copyAdvice(for: name, in: reason, needsReinit: needsReinit) {
-            return Trouble(brief: "needs a new copy", says: "\(says): \(why).", todo: cure, isGrave: true)
+            return Problem(brief: "needs a new copy", message: "\(says): \(why).", advice: cure, isSevere: true)
         }
-        return Trouble(
-            brief: state, says: "\(says): \(reason).",
-            todo: "Mend that; the agent starts it again by itself.", isGrave: true)
+        return Problem(
+            brief: state, message: "\(says): \(reason).",
+            advice: "Mend that; the agent starts it again by itself.", isSevere: true)
     }
 
     /// Returns the phrase that describes a member state in a sentence about PostgreSQL, such as "has crashed".
-    static func sentence(_ state: String) -> String {
+    static func statePhrase(_ state: String) -> String {
         switch MemberState(rawValue: state) {
         case .startFailed, .restartFailed: "can't start"
         case .stopFailed: "can't be stopped"
@@ -260,8 +260,8 @@ package struct Assessment: Sendable {
     }
 
     /// Returns why PostgreSQL is down on the member, using PostgreSQL's own error message if there is one.
-    func failure(of name: MemberName) -> String? {
-        let why = facts.answers[name]?.why
+    func failureReason(of name: MemberName) -> String? {
+        let why = facts.responses[name]?.why
         let failure = why?["last_failure"]
         // If the member has to be reinitialized, failed starts are only a consequence.
         if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
@@ -288,7 +288,7 @@ extension Assessment {
     var failedPromotions: [String] {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
-            let failure = facts.answers[member.name]?.why?["last_failure"]
+            let failure = facts.responses[member.name]?.why?["last_failure"]
             guard FailedJobKind(lastFailure: failure) == .promote, let why = failure?["why"]?.string,
                 let at = failure?["at"]?.wallTime, succeeded.map({ $0 < at }) ?? true,
                 age(of: at, at: member.name) < settings.ttl + settings.ttl
@@ -305,11 +305,11 @@ extension Assessment {
 
     /// Returns how long ago `time` was. `time` is measured on the member's clock.
     private func age(of time: WallTime, at name: MemberName) -> Duration {
-        facts.at + (facts.answers[name]?.clockAhead ?? .zero) - time
+        facts.at + (facts.responses[name]?.clockAhead ?? .zero) - time
     }
 }
 
-extension ClusterPage.Distance {
+extension ClusterOverview.Position {
     var lag: ByteCount? { if case .known(_, let lag) = self { lag } else { nil } }
 }
 
@@ -317,7 +317,7 @@ extension Duration {
     package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
 
     /// The duration rounded to one unit, such as `40 s`, `12 min`, `3 h` or `5 days`.
-    package var spoken: String {
+    package var roundedDescription: String {
         let seconds = max(0, wholeSeconds)
         if seconds < 100 { return "\(seconds) s" }
         if seconds < 5400 { return "\((seconds + 30) / 60) min" }

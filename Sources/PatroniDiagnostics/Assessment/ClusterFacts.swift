@@ -12,23 +12,23 @@ package struct ClusterFacts: Sendable {
     package var at: WallTime
     /// The error that prevents the observer from reading the DCS. If it is set, `cluster` is the last state that was
     /// read.
-    package var storeTrouble: String?
-    package var answers: [MemberName: MemberAnswer]
+    package var dcsError: String?
+    package var responses: [MemberName: MemberResponse]
     /// The members that have disappeared from the DCS since the observer started, with the time of their disappearance.
-    package var gone: [MemberName: WallTime]
+    package var absentSince: [MemberName: WallTime]
     package var lease: LeaseView?
 
     package init(
-        scope: String, cluster: Cluster, settings: ClusterSettings, at: WallTime, storeTrouble: String? = nil,
-        answers: [MemberName: MemberAnswer] = [:], gone: [MemberName: WallTime] = [:], lease: LeaseView? = nil
+        scope: String, cluster: Cluster, settings: ClusterSettings, at: WallTime, dcsError: String? = nil,
+        responses: [MemberName: MemberResponse] = [:], absentSince: [MemberName: WallTime] = [:], lease: LeaseView? = nil
     ) {
         self.scope = scope
         self.cluster = cluster
         self.settings = settings
         self.at = at
-        self.storeTrouble = storeTrouble
-        self.answers = answers
-        self.gone = gone
+        self.dcsError = dcsError
+        self.responses = responses
+        self.absentSince = absentSince
         self.lease = lease
     }
 }
@@ -36,22 +36,22 @@ package struct ClusterFacts: Sendable {
 /// The leader's lease: how long it can remain the leader without renewing the leader lock.
 package struct LeaseView: Sendable, Hashable {
     package var holder: MemberName
-    package var ends: WallTime
+    package var expiresAt: WallTime
     package var ttl: Duration
 
-    package init(holder: MemberName, ends: WallTime, ttl: Duration) {
+    package init(holder: MemberName, expiresAt: WallTime, ttl: Duration) {
         self.holder = holder
-        self.ends = ends
+        self.expiresAt = expiresAt
         self.ttl = ttl
     }
 }
 
 /// One member's responses to the observer's REST requests.
-package struct MemberAnswer: Sendable {
+package struct MemberResponse: Sendable {
     package enum Status: Sendable {
         /// The body of `GET /patroni`.
         case page(JSON)
-        case silent(String)
+        case unreachable(String)
     }
 
     package var status: Status
@@ -76,14 +76,14 @@ package struct MemberAnswer: Sendable {
     }
 
     package var page: JSON? { if case .page(let page) = status { page } else { nil } }
-    package var silence: String? { if case .silent(let why) = status { why } else { nil } }
-    package var role: MemberRole? { page?["role"]?.string.flatMap(MemberRole.init(word:)) }
-    package var takesWrites: Bool { role == .primary && page?["state"] == "running" }
-    package var goesOnWithoutStore: Bool { page?["failsafe_mode_is_active"]?.bool == true }
+    package var requestError: String? { if case .unreachable(let why) = status { why } else { nil } }
+    package var role: MemberRole? { page?["role"]?.string.flatMap(MemberRole.init(parsing:)) }
+    package var acceptsWrites: Bool { role == .primary && page?["state"] == "running" }
+    package var isFailsafeActive: Bool { page?["failsafe_mode_is_active"]?.bool == true }
     package var isReplayPaused: Bool { page?["xlog"]?["paused"]?.bool == true }
 
     /// When the member last reached the DCS.
-    package var storeSeen: WallTime? {
+    package var dcsLastSeen: WallTime? {
         guard let seconds = page?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
         return WallTime(secondsSince1970: seconds) - clockAhead
     }
@@ -100,13 +100,13 @@ package struct MemberAnswer: Sendable {
 extension Cluster {
     /// Returns the cluster updated with the members' responses. While the DCS is unreachable, they are more recent than
     /// its last known contents.
-    package func asTold(by answers: [MemberName: MemberAnswer]) -> Cluster {
+    package func updated(with responses: [MemberName: MemberResponse]) -> Cluster {
         var cluster = self
-        if let leader, answers[leader.name]?.role == .replica { cluster.leader = nil }
+        if let leader, responses[leader.name]?.role == .replica { cluster.leader = nil }
         for (place, member) in members.enumerated() {
-            guard let answer = answers[member.name], let page = answer.page else { continue }
-            cluster.members[place].follow(page, as: answer.role)
-            if answer.takesWrites {
+            guard let answer = responses[member.name], let page = answer.page else { continue }
+            cluster.members[place].update(page, as: answer.role)
+            if answer.acceptsWrites {
                 cluster.leader = Leader(name: member.name)
                 cluster.status.position = cluster.members[place].position
             }
@@ -117,7 +117,7 @@ extension Cluster {
 
 extension Member {
     /// Updates the member from its response to `GET /patroni`.
-    fileprivate mutating func follow(_ page: JSON, as role: MemberRole?) {
+    fileprivate mutating func update(_ page: JSON, as role: MemberRole?) {
         func position(_ name: String) -> LSN? { page["xlog"]?[name]?.int.flatMap(LSN.init(number:)) }
         self.role = role
         state = page["state"]?.string.flatMap(MemberState.init(rawValue:))

@@ -4,32 +4,32 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension CopyAdvice {
+extension ReinitAdvice {
     /// The approximate throughput of a 1 Gbit/s link, in bytes per second.
-    private static let pace = 100_000_000
+    private static let bytesPerSecond = 100_000_000
 
     /// Describes the size and duration of a base backup, such as `36 GB, at 100 MB/s some 6 min`.
     package static func cost(_ size: ByteCount) -> String {
-        "\(size.short), at 100 MB/s some \(Duration.seconds(max(1, size.bytes / Int64(pace))).spoken)"
+        "\(size.humanReadable), at 100 MB/s some \(Duration.seconds(max(1, size.bytes / Int64(bytesPerSecond))).roundedDescription)"
     }
 }
 
 extension Assessment {
     /// The size and duration of a base backup, or nil if the leader has not reported its data size.
-    package var copyCost: String? {
-        Self.leader(in: facts).flatMap { facts.answers[$0]?.writes?.dataSize }.map(CopyAdvice.cost)
+    package var reinitCost: String? {
+        Self.leader(in: facts).flatMap { facts.responses[$0]?.writes?.dataSize }.map(ReinitAdvice.cost)
     }
 
     /// Splits an agent's message into the cause and the advice to reinitialize, including its cost. Returns nil if
     /// another remedy might help.
     func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
-        let copy = "its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(copyCost.map { ": \($0)" } ?? "")."
+        let copy = "its data anew\(actionHint("i", "reinit \(facts.scope) \(name)"))\(reinitCost.map { ": \($0)" } ?? "")."
         guard needsReinit else {
             // PostgreSQL logs this message if a replica has WAL that the leader never had.
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }
             return (reason, "Switch postgresql.use_pg_rewind on, or copy \(copy)")
         }
         // The advice names the full command, which makes the member's own hint redundant.
-        return (reason.replacing(" " + CopyAdvice.mark, with: "", maxReplacements: 1), "Copy \(copy)")
+        return (reason.replacing(" " + ReinitAdvice.marker, with: "", maxReplacements: 1), "Copy \(copy)")
     }
 }

@@ -8,23 +8,23 @@ package struct EtcdReport: Sendable, Hashable {
     package var at: WallTime
     package var summary: String
     /// One message per problem, including its remedy.
-    package var troubles: [String]
+    package var problems: [String]
     /// The nodes that have left the cluster or were removed.
     package var departed: [String]
 
-    package init(at: WallTime, summary: String, troubles: [String] = [], departed: [String] = []) {
-        (self.at, self.summary, self.troubles, self.departed) = (at, summary, troubles, departed)
+    package init(at: WallTime, summary: String, problems: [String] = [], departed: [String] = []) {
+        (self.at, self.summary, self.problems, self.departed) = (at, summary, problems, departed)
     }
 
     package init?(_ json: JSON?) {
         guard let at = json?["at"]?.wallTime, let summary = json?["summary"]?.string else { return nil }
-        func words(_ name: String) -> [String] { (json?[name]?.array ?? []).compactMap(\.string) }
-        self.init(at: at, summary: summary, troubles: words("troubles"), departed: words("departed"))
+        func strings(_ name: String) -> [String] { (json?[name]?.array ?? []).compactMap(\.string) }
+        self.init(at: at, summary: summary, problems: strings("troubles"), departed: strings("departed"))
     }
 
     package var json: JSON {
         [
-            "at": .string(at.iso8601()), "summary": .string(summary), "troubles": .array(troubles.map(JSON.string)),
+            "at": .string(at.iso8601()), "summary": .string(summary), "troubles": .array(problems.map(JSON.string)),
             "departed": .array(departed.map(JSON.string)),
         ]
     }
@@ -35,17 +35,17 @@ package struct EtcdReport: Sendable, Hashable {
 
     /// Returns the report to publish at `now`, measured on the clock of the node that wrote it. A stale report is
     /// replaced by a warning that the service is not reporting. The service's longest task takes three minutes.
-    package func passedOn(by member: MemberName, at now: WallTime) -> EtcdReport {
+    package func published(by member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
-        let trouble = "patroni-care on \(member) has been silent for \((now - at).spoken). Look at that service."
-        return EtcdReport(at: at, summary: "", troubles: [trouble], departed: departed)
+        let trouble = "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."
+        return EtcdReport(at: at, summary: "", problems: [trouble], departed: departed)
     }
 }
 
 extension Assessment {
     /// The etcd reports of the reachable members, newest first.
     var etcdReports: [EtcdReport] {
-        facts.answers.sorted { $0.key < $1.key }.compactMap { _, answer in
+        facts.responses.sorted { $0.key < $1.key }.compactMap { _, answer in
             guard answer.page != nil, var report = EtcdReport(answer.why?["etcd"]) else { return nil }
             report.at = report.at - answer.clockAhead
             return report
@@ -53,16 +53,16 @@ extension Assessment {
     }
 
     /// Adds etcd's problems to the headline. They come after PostgreSQL's problems and replace "Nothing to do".
-    func besideEtcd(_ plain: Headline) -> Headline {
-        var (headline, troubles) = (plain, [String]())
+    func addingEtcdStatus(_ plain: Headline) -> Headline {
+        var (headline, problems) = (plain, [String]())
         let reports = etcdReports
-        for trouble in reports.flatMap(\.troubles) where !troubles.contains(trouble) { troubles.append(trouble) }
+        for trouble in reports.flatMap(\.problems) where !problems.contains(trouble) { problems.append(trouble) }
         // If writes are failing, the status of a healthy etcd would only distract from the cause.
-        if troubles.isEmpty, headline.level == .bad { return headline }
-        if headline.level == .good, !troubles.isEmpty {
-            (headline.level, headline.todo) = (.warning, troubles.removeFirst())
+        if problems.isEmpty, headline.level == .bad { return headline }
+        if headline.level == .good, !problems.isEmpty {
+            (headline.level, headline.advice) = (.warning, problems.removeFirst())
         }
-        headline.items += troubles + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
+        headline.items += problems + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
         return headline
     }
 }

@@ -9,25 +9,25 @@ package struct Headline: Sendable, Hashable {
     package enum Level: String, Sendable { case good, warning, bad, unknown }
 
     package var level: Level
-    package var says: String
-    package var todo: String
+    package var message: String
+    package var advice: String
     /// Additional details, each describing one problem or fact.
     package var items: [String]
     /// If true, `advice` ends with "when the lease ends" and has no full stop, so that the remaining time can be
     /// appended.
     package var waitsForLease: Bool
 
-    init(_ level: Level, _ says: String, _ todo: String, items: [String] = [], waitsForLease: Bool = false) {
+    init(_ level: Level, _ message: String, _ advice: String, items: [String] = [], waitsForLease: Bool = false) {
         self.level = level
-        self.says = says
-        self.todo = todo
+        self.message = message
+        self.advice = advice
         self.items = items
         self.waitsForLease = waitsForLease
     }
 
     package var json: JSONObject {
         [
-            "level": .string(level.rawValue), "says": .string(says), "todo": .string(todo),
+            "level": .string(level.rawValue), "says": .string(message), "todo": .string(advice),
             "items": .array(items.map(JSON.string)), "waits_for_lease": .bool(waitsForLease),
         ]
     }
@@ -36,17 +36,17 @@ package struct Headline: Sendable, Hashable {
 /// A rule that produces a headline if the cluster is in a particular state.
 struct HeadlineRule: Sendable {
     let name: String
-    let say: @Sendable (Assessment) -> Headline?
+    let evaluate: @Sendable (Assessment) -> Headline?
 
-    init(_ name: String, _ say: @escaping @Sendable (Assessment) -> Headline?) {
+    init(_ name: String, _ evaluate: @escaping @Sendable (Assessment) -> Headline?) {
         self.name = name
-        self.say = say
+        self.evaluate = evaluate
     }
 }
 
 extension Assessment {
     package var headline: Headline {
-        for rule in Self.rules { if let headline = rule.say(self) { return besideEtcd(headline) } }
+        for rule in Self.rules { if let headline = rule.evaluate(self) { return addingEtcdStatus(headline) } }
         return Headline(.unknown, "Whether writes work is not known.", "Ask patronictl why.")
     }
 
@@ -55,8 +55,8 @@ extension Assessment {
     package func headline(at now: WallTime) -> Headline {
         var headline = self.headline
         guard headline.waitsForLease else { return headline }
-        let left = facts.lease.map { $0.ends - now } ?? settings.ttl
-        headline.todo += left > .zero ? ", in \(left.secondsRoundedUp) s at the latest." : ": any moment now."
+        let remaining = facts.lease.map { $0.expiresAt - now } ?? settings.ttl
+        headline.advice += remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ": any moment now."
         headline.waitsForLease = false
         return headline
     }
@@ -64,128 +64,128 @@ extension Assessment {
     /// The rules in order of precedence. The first match wins. Conditions that block writes come before warnings.
     static let rules: [HeadlineRule] =
         [
-            HeadlineRule("nothing-known") { now in now.members.isEmpty ? now.nothingKnown : nil },
-            HeadlineRule("no-agent-answers") { now in now.answering.isEmpty ? now.noAgentAnswers : nil },
-            HeadlineRule("store-is-gone") { now in now.isStoreGone ? now.withoutStore : nil },
-            HeadlineRule("major-upgrade-stalled") { now in
-                guard let plan = now.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
+            HeadlineRule("nothing-known") { assessment in assessment.members.isEmpty ? assessment.noMembersHeadline : nil },
+            HeadlineRule("no-agent-answers") { assessment in assessment.reachableMembers.isEmpty ? assessment.agentsUnreachableHeadline : nil },
+            HeadlineRule("store-is-gone") { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
+            HeadlineRule("major-upgrade-stalled") { assessment in
+                guard let plan = assessment.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
                 return Headline(
                     .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.version) is stalled.",
                     "Correct the cause on that node, and the upgrade continues.", items: [plan.text])
             },
-            HeadlineRule("nobody-leads") { now in now.leader == nil ? now.withoutLeader : nil },
-            HeadlineRule("major-upgrade") { now in
-                guard let plan = now.facts.cluster.upgrade, plan.isUnderway else { return nil }
-                if !plan.isAway, now.facts.answers.values.contains(where: { $0.writes?.isBlocked == true }) {
+            HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
+            HeadlineRule("major-upgrade") { assessment in
+                guard let plan = assessment.facts.cluster.upgrade, plan.isInProgress else { return nil }
+                if !plan.blocksWrites, assessment.facts.responses.values.contains(where: { $0.writes?.isBlocked == true }) {
                     return nil
                 }
-                let writes = plan.isAway ? "Writes wait" : "Writes work"
+                let writes = plan.blocksWrites ? "Writes wait" : "Writes work"
                 return Headline(
-                    plan.isAway ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.version).",
+                    plan.blocksWrites ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.version).",
                     "\(plan.text). patronictl upgrade --continue tells how it gets on.")
             },
         ] + leaderRules + writeRules + warningRules
 
     // MARK: Helpers for the rules
 
-    var answering: [Member] { members.filter { !$0.isSilent && facts.answers[$0.name]?.page != nil } }
+    var reachableMembers: [Member] { members.filter { !$0.isUnreachable && facts.responses[$0.name]?.page != nil } }
     /// The longest time that an agent can go without a response from a healthy DCS.
-    private var storePatience: Duration { settings.loopWait + settings.retryTimeout }
+    private var dcsContactTimeout: Duration { settings.loopWait + settings.retryTimeout }
 
     /// Whether the member cannot reach the DCS. Patroni does not report its clock, so its `dcs_last_seen` is only used
     /// if the observer cannot read the DCS either.
-    func missesStore(_ member: Member) -> Bool {
-        guard let answer = facts.answers[member.name] else { return false }
-        if answer.goesOnWithoutStore { return true }
-        guard let seen = answer.storeSeen, answer.why != nil || facts.storeTrouble != nil else { return false }
-        return facts.at - seen > storePatience
+    func hasLostDCS(_ member: Member) -> Bool {
+        guard let answer = facts.responses[member.name] else { return false }
+        if answer.isFailsafeActive { return true }
+        guard let seen = answer.dcsLastSeen, answer.why != nil || facts.dcsError != nil else { return false }
+        return facts.at - seen > dcsContactTimeout
     }
 
     /// Whether the DCS is down. If there is no leader and the observer cannot read the DCS either, the outage is
     /// assumed to be the cause.
-    private var isStoreGone: Bool {
-        !answering.isEmpty && (answering.allSatisfy(missesStore) || facts.storeTrouble != nil && leader == nil)
+    private var isDCSDown: Bool {
+        !reachableMembers.isEmpty && (reachableMembers.allSatisfy(hasLostDCS) || facts.dcsError != nil && leader == nil)
     }
 
     var candidateNames: String {
-        candidates.count > 4 ? "One of \(candidates.count) replicas" : candidates.map(\.name.text).listed("or")
+        candidates.count > 4 ? "One of \(candidates.count) replicas" : candidates.map(\.name.text).joinedAsList("or")
     }
 
-    private var storeItems: [String] { facts.storeTrouble.map { [$0] } ?? [] }
+    private var dcsErrorItems: [String] { facts.dcsError.map { [$0] } ?? [] }
 
     // MARK: DCS or agents unreachable
 
-    private var nothingKnown: Headline {
-        guard facts.storeTrouble != nil else {
+    private var noMembersHeadline: Headline {
+        guard facts.dcsError != nil else {
             return Headline(
                 .unknown, "The store knows no member of \(facts.scope).",
                 "Is that the cluster's name (scope), and does patroni run?")
         }
         return Headline(
             .unknown, "Whether writes work is not known: the store does not answer.",
-            "Bring the store back. Asking again.", items: storeItems)
+            "Bring the store back. Asking again.", items: dcsErrorItems)
     }
 
-    private var noAgentAnswers: Headline {
+    private var agentsUnreachableHeadline: Headline {
         // Without the DCS, the observer might have the address of only one of several members.
         let only = members.count == 1 ? members.first?.name : nil
         let silent =
-            only.map { facts.storeTrouble == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
+            only.map { facts.dcsError == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
             ?? "None of the \(members.count) agents answers"
-        let says = "Whether writes work is not known. \(silent)."
-        let store =
-            facts.storeTrouble == nil
+        let message = "Whether writes work is not known. \(silent)."
+        let dcs =
+            facts.dcsError == nil
             ? leader.map { "The store still names \($0.name) as the leader." } ?? "The store names no leader."
             : only == nil
                 ? "The store does not answer either: is this machine cut off?" : "Is this machine cut off?"
         return Headline(
-            .unknown, says, "\(store) Look at the members: are their machines up, does patroni run there?",
-            items: storeItems)
+            .unknown, message, "\(dcs) Look at the members: are their machines up, does patroni run there?",
+            items: dcsErrorItems)
     }
 
-    private var withoutStore: Headline {
+    private var dcsDownHeadline: Headline {
         let bring = "Bring the store back"
-        guard let writer = answering.first(where: { facts.answers[$0.name]?.takesWrites == true }) else {
-            let readable = answering.filter { facts.answers[$0.name]?.page?["state"] == "running" }.map(\.name.text)
-            let reads = readable.isEmpty ? "" : " Reads work on \(readable.listed("and"))."
+        guard let writer = reachableMembers.first(where: { facts.responses[$0.name]?.acceptsWrites == true }) else {
+            let readable = reachableMembers.filter { facts.responses[$0.name]?.page?["state"] == "running" }.map(\.name.text)
+            let reads = readable.isEmpty ? "" : " Reads work on \(readable.joinedAsList("and"))."
             if settings.isStandbyCluster {
                 return Headline(
                     .warning, "The store does not answer. This standby cluster goes on receiving.\(reads)",
-                    "\(bring): until then no other member can take over.", items: storeItems)
+                    "\(bring): until then no other member can take over.", items: dcsErrorItems)
             }
-            let silent = members.filter { facts.answers[$0.name]?.page == nil }.map(\.name.text)
+            let silent = members.filter { facts.responses[$0.name]?.page == nil }.map(\.name.text)
             if !silent.isEmpty {
                 return Headline(
                     .unknown,
-                    "Whether writes work is not known. Neither the store nor \(silent.listed("or")) answers.\(reads)",
-                    "Is this machine cut off? Then \(silent.listed("or")) may lead on the other side. If not, bring the store back.",
-                    items: storeItems)
+                    "Whether writes work is not known. Neither the store nor \(silent.joinedAsList("or")) answers.\(reads)",
+                    "Is this machine cut off? Then \(silent.joinedAsList("or")) may lead on the other side. If not, bring the store back.",
+                    items: dcsErrorItems)
             }
             return Headline(
                 .bad, "The store does not answer, so writes don't work.\(reads)",
-                "\(bring): a leader is elected as soon as it answers.", items: storeItems)
+                "\(bring): a leader is elected as soon as it answers.", items: dcsErrorItems)
         }
         for rule in Self.writeRules {
-            guard var headline = rule.say(self) else { continue }
-            headline.items.append("The store does not answer either" + (facts.storeTrouble.map { ": \($0)" } ?? "."))
+            guard var headline = rule.evaluate(self) else { continue }
+            headline.items.append("The store does not answer either" + (facts.dcsError.map { ": \($0)" } ?? "."))
             return headline
         }
-        if facts.answers[writer.name]?.goesOnWithoutStore == true {
+        if facts.responses[writer.name]?.isFailsafeActive == true {
             return Headline(
                 .warning, "The store does not answer. \(writer.name) takes writes all the same, as all members agree.",
                 "\(bring): until then no other member can take over, and writes stop when one of them falls silent.",
-                items: storeItems)
+                items: dcsErrorItems)
         }
         return Headline(
             .warning, "The store does not answer. \(writer.name) still takes writes.",
-            "\(bring): writes stop when the lease ends", items: storeItems, waitsForLease: true)
+            "\(bring): writes stop when the lease ends", items: dcsErrorItems, waitsForLease: true)
     }
 
     // MARK: No leader
 
-    private var withoutLeader: Headline {
-        let says = "Writes don't work. No member leads."
-        if settings.isPaused, let primary = obstacles.first(where: { $0.word == Obstacle.primaryWithoutKey.word })?.name
+    private var noLeaderHeadline: Headline {
+        let message = "Writes don't work. No member leads."
+        if settings.isPaused, let primary = obstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?.name
         {
             return Headline(
                 .bad, "\(primary) is running as a primary without the leader lock.",
@@ -194,8 +194,8 @@ extension Assessment {
         }
         if settings.isPaused {
             return Headline(
-                .bad, says,
-                "Maintenance mode is on, so no member takes over. Choose a leader\(key("s", "failover")), or end it\(key("p", "resume"))."
+                .bad, message,
+                "Maintenance mode is on, so no member takes over. Choose a leader\(actionHint("s", "failover")), or end it\(actionHint("p", "resume"))."
             )
         }
         let against = obstacles
@@ -205,45 +205,45 @@ extension Assessment {
                 "Restore a backup, or begin a new, empty cluster: patronictl remove \(facts.scope), then restart the agents."
             )
         }
-        let able = answering.filter { member in
-            member.trouble?.isGrave != true && facts.cluster.member(member.name)?.mayLead != false
-                && !against.contains { $0.name == member.name && !Self.passingObstacles.contains($0.word) }
+        let able = reachableMembers.filter { member in
+            member.problem?.isSevere != true && facts.cluster.member(member.name)?.isEligibleForPromotion != false
+                && !against.contains { $0.name == member.name && !Self.transientObstacles.contains($0.word) }
         }
         if able.isEmpty {
-            let items = against.isEmpty ? members.map(reasonNotToLead) : against.map(reason)
-            return Headline(.bad, says, "No member can take over. Mend one of these:", items: items)
+            let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(reason)
+            return Headline(.bad, message, "No member can take over. Mend one of these:", items: items)
         }
         let failures = failedPromotions
-        if !failures.isEmpty { return Headline(.bad, says, Self.afterFailedPromotion, items: failures) }
+        if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, items: failures) }
         return Headline(
-            .bad, says,
-            "Wait: \(able.map(\.name.text).listed("or")) takes over, usually within \(settings.loopWait.spoken).",
+            .bad, message,
+            "Wait: \(able.map(\.name.text).joinedAsList("or")) takes over, usually within \(settings.loopWait.roundedDescription).",
             items: against.map(reason))
     }
 
     /// Describes an obstacle. If PostgreSQL cannot start, its error message is used, because the obstacle only states
     /// that it is not running.
     private func reason(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
-        guard ["not_running", "starting", "busy"].contains(obstacle.word), failure(of: obstacle.name) != nil,
-            let trouble = members.first(where: { $0.name == obstacle.name })?.trouble
+        guard ["not_running", "starting", "busy"].contains(obstacle.word), failureReason(of: obstacle.name) != nil,
+            let trouble = members.first(where: { $0.name == obstacle.name })?.problem
         else { return obstacle.text }
-        return trouble.says
+        return trouble.message
     }
 
-    private func reasonNotToLead(_ member: Member) -> String {
-        if let trouble = member.trouble { return trouble.says }
+    private func ineligibilityReason(_ member: Member) -> String {
+        if let trouble = member.problem { return trouble.message }
         return "\(member.name) may not lead (nofailover or failover_priority: 0)."
     }
 
     /// The codes of the ``PromotionObstacle`` cases that resolve themselves within seconds.
-    private static let passingObstacles: Set<String> = [
+    private static let transientObstacles: Set<String> = [
         "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
     ]
 
     /// Why each member cannot be promoted. A member's own report is preferred. Otherwise the report that covers the
     /// most members is used.
     private var obstacles: [(name: MemberName, word: String, text: String)] {
-        let views = facts.answers.sorted { $0.key < $1.key }.compactMap { name, answer in
+        let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, answer in
             answer.why?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }
         }
         return (views.max { $0.rows.count < $1.rows.count }?.rows ?? []).compactMap { row in

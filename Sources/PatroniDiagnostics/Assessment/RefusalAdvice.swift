@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-enum RefusalAdvice {
+enum ConnectionErrorAdvice {
     /// Returns advice for an error that affects all clients, or nil if the message is not recognized.
     static func forClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restart: String)
         -> String?

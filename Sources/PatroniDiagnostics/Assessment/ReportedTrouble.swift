@@ -22,9 +22,9 @@ package struct ReportedTrouble: Sendable, Hashable {
         let text = reason.text(member)
         switch reason {
         case .notStreaming(_, let obstacle), .standbyLeadingNotStreaming(let obstacle):
-            let isWALRemoved = if case .logRemoved = obstacle { true } else { false }
+            let isWALRemoved = if case .walRemoved = obstacle { true } else { false }
             self.init(text, streamObstacle: obstacle.description, needsReinit: isWALRemoved)
-        case .needsCopy: self.init(text, needsReinit: true)
+        case .needsReinit: self.init(text, needsReinit: true)
         default: self.init(text)
         }
     }

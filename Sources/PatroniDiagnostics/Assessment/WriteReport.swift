@@ -4,15 +4,15 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// How a probe determines whether a new client can write.
-package enum WriteTrialKind: Sendable, Hashable {
+package enum WriteProbeKind: Sendable, Hashable {
     /// The probe commits a write, which is the only proof that writes work.
-    case writing
+    case commit
     /// The probe opens a session and checks for conditions that block writes. This does not make an idle cluster
     /// archive WAL, but it cannot detect a hung disk.
-    case looking
+    case readOnlyCheck
 
     /// The maximum duration of a probe.
-    package var limit: Duration { self == .writing ? .seconds(4) : .seconds(2) }
+    package var timeout: Duration { self == .commit ? .seconds(4) : .seconds(2) }
 }
 
 /// The result of a write probe. Only a successful write proves that writes work.
@@ -28,9 +28,9 @@ package struct WriteReport: Sendable, Hashable {
         /// PostgreSQL rejects new connections with this error message.
         case refused(String)
         /// PostgreSQL rejects the agent's credentials. Other clients might be able to write.
-        case unasked(String)
+        case loginRefused(String)
         /// The probe timed out, for example because the postmaster is frozen or the disk hangs.
-        case silent(String)
+        case timedOut(String)
     }
 
     /// Why a write was refused.
@@ -48,44 +48,44 @@ package struct WriteReport: Sendable, Hashable {
     /// The time of the probe, on the member's clock.
     package var at: WallTime
     /// The value of `synchronous_standby_names`, or empty if it was not read. `commitLevel` holds `synchronous_commit`.
-    package var names: String
+    package var standbyNames: String
     package var commitLevel: String
     /// The size of a base backup of this server, or nil if it has not been measured yet.
     package var dataSize: ByteCount?
 
-    package init(_ outcome: Outcome, at: WallTime, names: String = "", commitLevel: String = "") {
+    package init(_ outcome: Outcome, at: WallTime, standbyNames: String = "", commitLevel: String = "") {
         self.outcome = outcome
         self.at = at
-        self.names = names
+        self.standbyNames = standbyNames
         self.commitLevel = commitLevel
     }
 
     /// Whether writes from new clients fail, or nil if that is unknown.
     package var isBlocked: Bool? {
-        if case .unasked = outcome { return nil }
+        if case .loginRefused = outcome { return nil }
         return outcome != .written
     }
 
     /// The reason why writes are blocked, or nil if there is no known reason.
     package var obstacle: String? {
         switch outcome {
-        case .written, .unasked: nil
+        case .written, .loginRefused: nil
         case .unconfirmed: "no standby confirms its commits"
         case .readOnly(let setting): "\(setting) is on"
         case .refused(let why): "PostgreSQL refuses new clients: \(why)"
-        case .silent(let why): why.isEmpty ? "PostgreSQL gives a new client no answer" : why
+        case .timedOut(let why): why.isEmpty ? "PostgreSQL gives a new client no answer" : why
         }
     }
 
     package var json: JSONObject {
-        var out: JSONObject = ["writes": .string(word), "at": .string(at.iso8601())]
+        var out: JSONObject = ["writes": .string(outcomeCode), "at": .string(at.iso8601())]
         switch outcome {
         case .written, .unconfirmed: break
-        case .readOnly(let text), .refused(let text), .unasked(let text), .silent(let text): out["says"] = .string(text)
+        case .readOnly(let text), .refused(let text), .loginRefused(let text), .timedOut(let text): out["says"] = .string(text)
         }
         if case .refused = outcome { out["cause"] = .string(refusalCause.rawValue) }
         if !commitLevel.isEmpty {
-            out["synchronous_standby_names"] = .string(names)
+            out["synchronous_standby_names"] = .string(standbyNames)
             out["synchronous_commit"] = .string(commitLevel)
         }
         out["data_size"] = dataSize.map { .int($0.bytes) }
@@ -104,24 +104,24 @@ package struct WriteReport: Sendable, Hashable {
             outcome = .refused(says)
             let cause = json["cause"]?.string.map { RefusalCause(rawValue: $0) ?? .serverError }
             refusalCause = cause ?? LegacyPhrases.refusalCause(from: says)
-        case "login_refused": outcome = .unasked(says)
-        case "silent": outcome = .silent(says)
+        case "login_refused": outcome = .loginRefused(says)
+        case "silent": outcome = .timedOut(says)
         default: return nil
         }
         self.at = at
-        names = json["synchronous_standby_names"]?.string ?? ""
+        standbyNames = json["synchronous_standby_names"]?.string ?? ""
         commitLevel = json["synchronous_commit"]?.string ?? ""
         dataSize = json["data_size"]?.int.map(ByteCount.init(_:))
     }
 
-    private var word: String {
+    private var outcomeCode: String {
         switch outcome {
         case .written: "written"
         case .unconfirmed: "unconfirmed"
         case .readOnly: "read_only"
         case .refused: "refused"
-        case .unasked: "login_refused"
-        case .silent: "silent"
+        case .loginRefused: "login_refused"
+        case .timedOut: "silent"
         }
     }
 }

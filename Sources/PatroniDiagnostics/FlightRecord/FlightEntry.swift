@@ -16,32 +16,32 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         /// The agent started, with this version.
         case started(version: String)
         /// An HA cycle whose decisions differ from those of the previous one.
-        case turn(TurnRecord)
+        case cycle(CycleRecord)
         /// An operator's request started a job between two HA cycles. Jobs that the rules start are part of their
         /// cycle's record.
         case requested(Job)
         case ended(Job, JobOutcome, took: Duration)
         /// The member handed over leadership, or the agent exited.
-        case letGo(ShutdownRecord)
+        case shutdown(ShutdownRecord)
         /// This member became the primary, or tried to.
         case promotion(PromotionRecord)
         /// The cluster has no leader. The report lists each member's obstacle.
-        case nobodyLeads(ElectionReport)
+        case noLeader(ElectionReport)
         /// The fencer terminated PostgreSQL, because the lease expired and the agent had not stopped it.
         case fenced(processes: Int, ago: Duration)
         /// The primary was suspended, because another member might be promoted soon.
-        case held
-        case released(after: Duration)
+        case suspended
+        case resumed(after: Duration)
         /// A one-sentence summary of the transactions that were lost when this member's data was discarded.
         case lost(String)
 
         private enum CodingKeys: String, CodingKey {
-            case started, turn, requested, ended, letGo, promotion, nobodyLeads, fenced, held, released, lost
+            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads", fenced, suspended = "held", resumed = "released", lost
         }
         private enum StartedCodingKeys: String, CodingKey { case version }
         private enum EndedCodingKeys: String, CodingKey { case _0, _1, took }
         private enum FencedCodingKeys: String, CodingKey { case processes, ago }
-        private enum ReleasedCodingKeys: String, CodingKey { case after }
+        private enum ResumedCodingKeys: String, CodingKey { case after }
     }
 
     package init(at: WallTime, member: MemberName, event: Event) {
@@ -50,7 +50,7 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         self.event = event
     }
 
-    package var turn: TurnRecord? { if case .turn(let turn) = event { turn } else { nil } }
+    package var cycle: CycleRecord? { if case .cycle(let cycle) = event { cycle } else { nil } }
 }
 
 // MARK: Serialization
@@ -59,38 +59,38 @@ extension FlightEntry {
     /// The format version. It is incremented for changes that older readers cannot ignore.
     static let format: Int64 = 1
 
-    private static let sumMark = ",\"sum\":\""
+    private static let checksumPrefix = ",\"sum\":\""
 
     /// Returns the entry as one line of JSON without a line feed. Secrets are redacted, and the last field is a
     /// checksum.
     package func line() throws -> String {
         var entry = self
         var isLastCurrent = false
-        if case .letGo(var record) = event {
+        if case .shutdown(var record) = event {
             record.observation = Redaction.observation(record.observation)
-            entry.event = .letGo(record)
+            entry.event = .shutdown(record)
         }
-        if case .turn(var turn) = event {
-            turn.observation = Redaction.observation(turn.observation)
+        if case .cycle(var cycle) = event {
+            cycle.observation = Redaction.observation(cycle.observation)
             // The two cluster states are normally equal and make up most of the line, so only one is stored.
-            isLastCurrent = turn.cluster == turn.observation.lastClusterWithLeader
-            if isLastCurrent { turn.observation.lastClusterWithLeader = nil }
-            entry.event = .turn(turn)
+            isLastCurrent = cycle.cluster == cycle.observation.lastClusterWithLeader
+            if isLastCurrent { cycle.observation.lastClusterWithLeader = nil }
+            entry.event = .cycle(cycle)
         }
         guard case .object(var object) = Redaction.tree(try JSON(encoding: entry)) else { return "" }
         object["format"] = .int(Self.format)
         if isLastCurrent { object["last_is_current"] = true }
         let text = object.text().dropLast()
-        return text + Self.sumMark + Self.sum(text) + "\"}"
+        return text + Self.checksumPrefix + Self.checksum(text) + "\"}"
     }
 
     /// Parses a line. The checksum detects any single changed byte.
     package init(line: String) throws(RecordError) {
-        guard let mark = line.ranges(of: Self.sumMark).last else {
+        guard let mark = line.ranges(of: Self.checksumPrefix).last else {
             throw RecordError("it has no checksum: it is no line of a flight record, or its end is missing")
         }
         let text = line[..<mark.lowerBound]
-        guard line[mark.upperBound...] == Self.sum(text) + "\"}" else {
+        guard line[mark.upperBound...] == Self.checksum(text) + "\"}" else {
             throw RecordError("its checksum is wrong: it was damaged or changed")
         }
         let json: JSON
@@ -99,14 +99,14 @@ extension FlightEntry {
             throw RecordError("it was written by a newer version, in a format that this one does not know")
         }
         self = try json.decoded(FlightEntry.self)
-        if json["last_is_current"] == true, case .turn(var turn) = event {
-            turn.observation.lastClusterWithLeader = turn.cluster
-            event = .turn(turn)
+        if json["last_is_current"] == true, case .cycle(var cycle) = event {
+            cycle.observation.lastClusterWithLeader = cycle.cluster
+            event = .cycle(cycle)
         }
     }
 
     /// Returns the CRC-32 that zlib computes, as eight hexadecimal digits.
-    private static func sum(_ text: Substring) -> String {
+    private static func checksum(_ text: Substring) -> String {
         var remainder = UInt32.max
         for byte in text.utf8 {
             remainder = remainder >> 8 ^ table[Int((remainder ^ UInt32(byte)) & 0xFF)]

@@ -5,19 +5,19 @@ import PatroniHA
 import PatroniSupport
 
 /// The outcome of an HA cycle without its volatile values. Cycles with equal fingerprints are repetitions.
-struct TurnFingerprint: Sendable, Hashable {
+struct CycleFingerprint: Sendable, Hashable {
     private let rules: [String]
     private let reason: Reason?
     private let role: MemberRole
     private let leader: MemberName?
     private let isPaused: Bool
 
-    init(_ turn: TurnRecord, role: MemberRole) {
-        rules = turn.steps.map(\.verdict.rule)
-        reason = turn.end?.decision.reason?.fingerprint
+    init(_ cycle: CycleRecord, role: MemberRole) {
+        rules = cycle.steps.map(\.verdict.rule)
+        reason = cycle.finalVerdict?.decision.reason?.fingerprint
         self.role = role
-        leader = turn.cluster?.leader?.name
-        isPaused = turn.observation.settings.isPaused
+        leader = cycle.cluster?.leader?.name
+        isPaused = cycle.observation.settings.isPaused
     }
 }
 
@@ -26,46 +26,46 @@ package struct FlightLog: Sendable {
     /// How many changes are kept in memory.
     package static let capacity = 96
     /// The minimum interval between entries for a repeated action, such as retrying an unreachable DCS.
-    static let repetition: Duration = .seconds(10)
+    static let repetitionInterval: Duration = .seconds(10)
 
     package private(set) var entries: [FlightEntry] = []
-    private var last: (fingerprint: TurnFingerprint, at: Moment)?
+    private var last: (fingerprint: CycleFingerprint, at: Moment)?
     /// When a leader lock was last observed.
     package private(set) var leaderLastSeen: Moment?
     private var report: ElectionReport?
-    private var asked: (fingerprint: [MemberName: String], at: Moment)?
+    private var lastQuery: (fingerprint: [MemberName: String], at: Moment)?
     /// The interval at which other members are queried for their obstacles while there is no leader and nothing
     /// changes.
-    private static let patience: Duration = .seconds(30)
+    private static let queryInterval: Duration = .seconds(30)
 
     package init() {}
 
     /// Prepends the entries from an earlier run of the agent.
-    package mutating func recall(_ earlier: [FlightEntry]) { entries = (earlier + entries).suffix(Self.capacity) }
+    package mutating func prepend(_ earlier: [FlightEntry]) { entries = (earlier + entries).suffix(Self.capacity) }
 
     /// Records a finished HA cycle and the member's resulting role. Returns the entry to write, or nil if nothing has
     /// changed.
-    package mutating func note(_ turn: TurnRecord, role: MemberRole) -> FlightEntry? {
-        let fingerprint = TurnFingerprint(turn, role: role)
+    package mutating func record(_ cycle: CycleRecord, role: MemberRole) -> FlightEntry? {
+        let fingerprint = CycleFingerprint(cycle, role: role)
         let (previous, seen) = (last, leaderLastSeen)
-        last = (fingerprint, turn.began)
-        if turn.cluster?.isUnlocked == false { leaderLastSeen = turn.began }
+        last = (fingerprint, cycle.began)
+        if cycle.cluster?.isUnlocked == false { leaderLastSeen = cycle.began }
         let isRepeated = previous?.fingerprint == fingerprint
-        if isRepeated, turn.deeds.isEmpty { return nil }
+        if isRepeated, cycle.actions.isEmpty { return nil }
         // The interval is measured from the last repetition that was written, so that a fast loop is still recorded.
-        if isRepeated, let previous, turn.began - previous.at < Self.repetition, !turn.beginsJob {
+        if isRepeated, let previous, cycle.began - previous.at < Self.repetitionInterval, !cycle.beginsJob {
             last = previous
             return nil
         }
-        var turn = turn
-        turn.leaderLastSeen = seen
-        let ended = turn.wallTime(of: turn.began + turn.took)
-        return note(FlightEntry(at: ended, member: turn.observation.me, event: .turn(turn)))
+        var cycle = cycle
+        cycle.leaderLastSeen = seen
+        let ended = cycle.wallTime(of: cycle.began + cycle.took)
+        return record(FlightEntry(at: ended, member: cycle.observation.me, event: .cycle(cycle)))
     }
 
     /// Records any other entry.
     @discardableResult
-    package mutating func note(_ entry: FlightEntry) -> FlightEntry {
+    package mutating func record(_ entry: FlightEntry) -> FlightEntry {
         entries.append(entry)
         if entries.count > Self.capacity { entries.removeFirst(entries.count - Self.capacity) }
         return entry
@@ -73,7 +73,7 @@ package struct FlightLog: Sendable {
 
     /// Stores the election report and returns it if it differs from the last one. Returns nil if there is a leader or
     /// nothing has changed.
-    package mutating func news(_ report: ElectionReport?) -> ElectionReport? {
+    package mutating func updateElection(_ report: ElectionReport?) -> ElectionReport? {
         defer { self.report = report }
         guard let report, report.fingerprint != self.report?.fingerprint else { return nil }
         return report
@@ -81,9 +81,9 @@ package struct FlightLog: Sendable {
 
     /// Returns true, and records the time, if the other members are due to be queried for their obstacles. It is used
     /// when the rules decided without querying them.
-    package mutating func needsAnswers(_ report: ElectionReport, at now: Moment) -> Bool {
-        if let asked, asked.fingerprint == report.fingerprint, now - asked.at < Self.patience { return false }
-        asked = (report.fingerprint, now)
+    package mutating func beginQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
+        if let lastQuery, lastQuery.fingerprint == report.fingerprint, now - lastQuery.at < Self.queryInterval { return false }
+        lastQuery = (report.fingerprint, now)
         return true
     }
 
@@ -91,8 +91,8 @@ package struct FlightLog: Sendable {
     package var currentElection: ElectionReport? { report }
 }
 
-extension TurnRecord {
+extension CycleRecord {
     var beginsJob: Bool {
-        deeds.contains { if case .begin = $0 { true } else { false } }
+        actions.contains { if case .begin = $0 { true } else { false } }
     }
 }

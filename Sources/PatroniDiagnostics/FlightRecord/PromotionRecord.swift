@@ -33,7 +33,7 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         beganAt = wallTime
     }
 
-    package mutating func note(_ step: Step) { steps.append(step) }
+    package mutating func append(_ step: Step) { steps.append(step) }
 
     /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
     /// if all match.
@@ -41,28 +41,28 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         var promotion = Promotion()
         for (index, step) in steps.enumerated() {
             if promotion.next() != step.step { return index + 1 }
-            promotion.learn(step.event)
+            promotion.record(step.event)
         }
         return nil
     }
 
     /// The noteworthy steps and failures. Steps that succeeded immediately are omitted.
-    package var lines: [Story.Line] {
+    package var lines: [TransitionReport.Line] {
         steps.compactMap { step in
-            guard let text = words(step) else { return nil }
-            return Story.Line(at: beganAt + (step.began - began), text: text, took: step.took)
+            guard let text = describe(step) else { return nil }
+            return TransitionReport.Line(at: beganAt + (step.began - began), text: text, took: step.took)
         }
     }
 
-    private func words(_ step: Step) -> String? {
+    private func describe(_ step: Step) -> String? {
         switch step.event {
         case .guardsArmed, .namesSet, .paused, .serverStopped: nil
         case .scriptEnded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
         case .guardsMissing(let why): "no promotion: \(why)"
         case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
-        case .nobodyHasLed: "no other member has led since the members were asked"
-        case .somebodyHasLed(let change): "no promotion, another member has led since the members were asked: \(change)"
-        case .storeSilent(let failure): "no promotion yet, the store does not answer: \(failure)"
+        case .noInterveningLeader: "no other member has led since the members were asked"
+        case .interveningLeader(let change): "no promotion, another member has led since the members were asked: \(change)"
+        case .dcsUnreachable(let failure): "no promotion yet, the store does not answer: \(failure)"
         case .syncWritten(.written, _): "/sync names us as the leader"
         case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"
         case .syncWritten(.unknown(let failure), _): "no promotion yet, /sync may not be written: \(failure)"
@@ -74,7 +74,7 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .promoted: "PostgreSQL accepts writes"
         case .promotionFailed(let why, _): "PostgreSQL was not promoted: \(why)"
         case .serverNotStopped(let why): "PostgreSQL could not be stopped either: \(why)"
-        case .keyReleased: "gave the leader key away"
+        case .lockReleased: "gave the leader key away"
         case .refused(let why): "no promotion: \(why)"
         }
     }

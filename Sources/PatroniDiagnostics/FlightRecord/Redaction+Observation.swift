@@ -9,7 +9,7 @@ extension Redaction {
     /// settings.
     static func observation(_ observation: Observation) -> Observation {
         var copy = observation
-        if case .cluster(let cluster) = copy.store { copy.store = .cluster(withoutConfiguration(cluster)) }
+        if case .cluster(let cluster) = copy.dcs { copy.dcs = .cluster(withoutConfiguration(cluster)) }
         copy.lastClusterWithLeader = copy.lastClusterWithLeader.map(withoutConfiguration)
         return copy
     }

@@ -38,9 +38,9 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
     }
 
     /// The ``Shutdown`` before the first of these steps.
-    package var beginning: Shutdown { Shutdown(observation, purpose: purpose) }
+    package var initialState: Shutdown { Shutdown(observation, purpose: purpose) }
 
-    package mutating func note(_ step: Step) {
+    package mutating func append(_ step: Step) {
         if steps.count < Self.maximumSteps { steps.append(step) }
     }
 
@@ -49,10 +49,10 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
     /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
     /// if all match.
     package func replay() -> Int? {
-        var shutdown = beginning
+        var shutdown = initialState
         for (index, step) in steps.enumerated() {
             if shutdown.next() != step.step { return index + 1 }
-            if let event = step.event { shutdown.learn(event) }
+            if let event = step.event { shutdown.record(event) }
         }
         return nil
     }

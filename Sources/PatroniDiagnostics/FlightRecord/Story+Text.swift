@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-extension Story {
+extension TransitionReport {
     package var json: JSONObject {
         var out: JSONObject = ["member": .string(member.text), "summary": .string(title)]
         out["before"] = before.map(Self.json) ?? .null
@@ -23,19 +23,19 @@ extension Story {
             let steps = json["steps"]?.array
         else { return nil }
         self.init(
-            member: MemberName(name), before: Self.standing(json["before"]), after: Self.standing(json["after"]),
+            member: MemberName(name), before: Self.steadyState(json["before"]), after: Self.steadyState(json["after"]),
             began: began, ended: json["ended"]?.wallTime ?? began, lines: steps.compactMap(Line.init(json:)),
             timeline: json["timeline"]?.int.flatMap(Timeline.init(number:)))
     }
 
-    private static func json(_ standing: Standing) -> JSON {
+    private static func json(_ standing: SteadyState) -> JSON {
         switch standing {
         case .leading: ["role": "leader"]
         case .following(let leader): ["role": "follower", "leader": .string(leader.text)]
         }
     }
 
-    private static func standing(_ json: JSON?) -> Standing? {
+    private static func steadyState(_ json: JSON?) -> SteadyState? {
         switch json?["role"]?.string {
         case "leader": .leading
         case "follower": json?["leader"]?.string.map { .following(MemberName($0)) }
@@ -46,17 +46,17 @@ extension Story {
     /// Returns the report as text. `zone` returns the local time offset in seconds east of UTC.
     package func text(zone: (WallTime) -> Int) -> String {
         let day = began.iso8601(offset: zone(began)).prefix(10)
-        let took = after == nil ? "since \(began.clock(zone(began)))" : "\((ended - began).words)"
+        let took = after == nil ? "since \(began.timeOfDay(zone(began)))" : "\((ended - began).preciseDescription)"
         return "\(title) (\(day), \(took))\n" + lines.map { $0.text(zone: zone) }.joined()
     }
 }
 
-extension Story.Line {
+extension TransitionReport.Line {
     package var json: JSONObject {
         var out: JSONObject = ["at": .string(at.iso8601()), "text": .string(text)]
         out["took_ms"] = took.map(\.milliseconds)
         out["rule"] = rule.map(JSON.string)
-        out["because"] = because.map(JSON.string)
+        out["because"] = ruleExplanation.map(JSON.string)
         out["kind"] = .string(kind.rawValue)
         if !unreachable.isEmpty { out["unreachable"] = .array(unreachable.map { .string($0.text) }) }
         return out
@@ -71,7 +71,7 @@ extension Story.Line {
             default: nil
             }
         self.init(
-            at: at, text: text, took: took, rule: json["rule"]?.string, because: json["because"]?.string)
+            at: at, text: text, took: took, rule: json["rule"]?.string, ruleExplanation: json["because"]?.string)
         if let name = json["kind"]?.string {
             kind = Kind(rawValue: name) ?? .other
             unreachable = (json["unreachable"]?.array ?? []).compactMap(\.string).map { MemberName($0) }
@@ -83,9 +83,9 @@ extension Story.Line {
 
     /// Returns the line as text, followed by a second line for its rule if there is one.
     package func text(zone: (WallTime) -> Int) -> String {
-        let head = "  \(at.clock(zone(at)))  \(text)" + (took.map { " (\($0.words))" } ?? "") + "\n"
+        let head = "  \(at.timeOfDay(zone(at)))  \(text)" + (took.map { " (\($0.preciseDescription))" } ?? "") + "\n"
         guard let rule else { return head }
-        return head + "                rule \(rule)" + (because.map { ": \($0)" } ?? "") + "\n"
+        return head + "                rule \(rule)" + (ruleExplanation.map { ": \($0)" } ?? "") + "\n"
     }
 }
 
@@ -97,7 +97,7 @@ extension ElectionReport {
                 candidates.map { candidate in
                     [
                         "name": .string(candidate.name.text),
-                        "obstacle": candidate.obstacle.map { .string($0.word) } ?? .null,
+                        "obstacle": candidate.obstacle.map { .string($0.code) } ?? .null,
                         "text": .string(candidate.text),
                     ]
                 }),
@@ -107,7 +107,7 @@ extension ElectionReport {
 
 extension WallTime {
     /// Returns the time of day, such as `02:13:07.120`.
-    package func clock(_ offset: Int) -> String {
+    package func timeOfDay(_ offset: Int) -> String {
         let parts = parts(offset: offset)
         return "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))."
             + (parts.microsecond / 1000).padded(3)

@@ -6,81 +6,81 @@ import PatroniSupport
 
 extension FlightEntry {
     /// Returns the report lines for this entry. `previous` is the preceding HA cycle in the report.
-    package func lines(after previous: TurnRecord?) -> [Story.Line] {
-        func line(_ text: String, took: Duration? = nil) -> [Story.Line] {
-            [Story.Line(at: at, text: text, took: took)]
+    package func lines(after previous: CycleRecord?) -> [TransitionReport.Line] {
+        func line(_ text: String, took: Duration? = nil) -> [TransitionReport.Line] {
+            [TransitionReport.Line(at: at, text: text, took: took)]
         }
         switch event {
         case .started(let version): return line("the agent has started, version \(version)")
         case .requested(let job):
-            return [Story.Line(at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)]
-        case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.words)", took: took)
-        case .nobodyLeads(let report): return line(report.text)
-        case .letGo(let record): return record.lines
+            return [TransitionReport.Line(at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)]
+        case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.text)", took: took)
+        case .noLeader(let report): return line(report.text)
+        case .shutdown(let record): return record.lines
         case .promotion(let record): return record.lines
         case .fenced(let processes, ago: let ago):
             let text =
                 "the fencer ended PostgreSQL (\(processes) processes): another member could lead, the agent stood still"
-            return [Story.Line(at: at - ago, text: text)]
-        case .held: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
-        case .released(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
+            return [TransitionReport.Line(at: at - ago, text: text)]
+        case .suspended: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
+        case .resumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
         case .lost(let sentence): return line(sentence)
-        case .turn(let turn): return turn.lines(after: previous)
+        case .cycle(let cycle): return cycle.lines(after: previous)
         }
     }
 }
 
-extension TurnRecord {
+extension CycleRecord {
     /// Returns lines for the changes that the cycle observed, its queries and actions, and its outcome.
-    package func lines(after previous: TurnRecord?) -> [Story.Line] {
-        news(after: previous) + steps.compactMap(line)
+    package func lines(after previous: CycleRecord?) -> [TransitionReport.Line] {
+        changes(after: previous) + steps.compactMap(line)
     }
 
-    private func line(_ step: Step) -> Story.Line? {
+    private func line(_ step: Step) -> TransitionReport.Line? {
         let at = wallTime(of: step.began)
-        let because = Rules.sentence(of: step.verdict.rule)
+        let because = Rules.explanation(of: step.verdict.rule)
         switch step.verdict.decision {
         case .ask:
-            guard let learned = step.learned, let text = words(learned) else { return nil }
-            var line = Story.Line(at: at, text: text, took: step.took)
-            if case .peers(let peers) = learned { line.unreachable = peers.filter { $0.answer == nil }.map(\.name) }
+            guard let learned = step.result, let text = describe(learned) else { return nil }
+            var line = TransitionReport.Line(at: at, text: text, took: step.took)
+            if case .peers(let peers) = learned { line.unreachable = peers.filter { $0.response == nil }.map(\.name) }
             return line
         case .act(let action, let reason):
-            guard let learned = step.learned else { return nil }
-            if case .leaderKey(.renewLeaderKey, .held, _) = learned { return nil }
-            var text = words(learned) ?? action.words
+            guard let learned = step.result else { return nil }
+            if case .leaderLock(.renewLeaderLock, .held, _) = learned { return nil }
+            var text = describe(learned) ?? action.text
             switch action {
             case .begin, .takeOver: text += " (\(reason.text(observation.me)))"
             default: break
             }
             // A job that has just started has no duration yet. The line for its end reports it.
             let took: Duration? = if case .begin = action { nil } else { step.took }
-            return Story.Line(at: at, text: text, took: took, rule: step.verdict.rule, because: because)
+            return TransitionReport.Line(at: at, text: text, took: took, rule: step.verdict.rule, ruleExplanation: because)
         case .settled(let reason, _), .halt(let reason), .withdraw(let reason):
-            return Story.Line(at: at, text: reason.text(observation.me), rule: step.verdict.rule, because: because)
+            return TransitionReport.Line(at: at, text: reason.text(observation.me), rule: step.verdict.rule, ruleExplanation: because)
         }
     }
 
-    private func words(_ learned: Learned) -> String? {
+    private func describe(_ learned: StepResult) -> String? {
         switch learned {
-        case .peers(let peers): peers.isEmpty ? nil : "asked " + peers.map(words).joined(separator: "; ")
-        case .hearing(let names):
+        case .peers(let peers): peers.isEmpty ? nil : "asked " + peers.map(describe).joined(separator: "; ")
+        case .membersReachingLeader(let names):
             names.isEmpty
                 ? "asked who still hears the leader: no member"
                 : "asked who still hears the leader: \(names.map(\.text).joined(separator: ", "))"
         case .liveness(.noSign): "checked PostgreSQL again: no sign of life"
         case .liveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
-        case .upstream(.asWanted): nil
+        case .upstream(.upToDate): nil
         case .upstream: "the recovery settings have to change"
-        case .leaderKey(.acquireLeaderKey, let outcome, _), .leaderKey(.reclaimLeaderKey, let outcome, _):
-            "the leader key: \(outcome.words)"
-        case .leaderKey(.takeOver, let outcome, _): "/sync and the leader key: \(outcome.words)"
-        case .leaderKey(_, let outcome, _): "renewing the leader key: \(outcome.words)"
-        case .written(let action, .written): action.words
-        case .written(let action, .conflict): "\(action.words): refused, another member was faster"
-        case .written(let action, .unknown(let failure)): "\(action.words): no answer, \(failure)"
-        case .ended(let action, .succeeded): "\(action.words), which had succeeded already"
-        case .done(let action), .ended(let action, _): action.words
+        case .leaderLock(.acquireLeaderLock, let outcome, _), .leaderLock(.reclaimLeaderLock, let outcome, _):
+            "the leader key: \(outcome.text)"
+        case .leaderLock(.takeOver, let outcome, _): "/sync and the leader key: \(outcome.text)"
+        case .leaderLock(_, let outcome, _): "renewing the leader key: \(outcome.text)"
+        case .written(let action, .written): action.text
+        case .written(let action, .conflict): "\(action.text): refused, another member was faster"
+        case .written(let action, .unknown(let failure)): "\(action.text): no answer, \(failure)"
+        case .ended(let action, .succeeded): "\(action.text), which had succeeded already"
+        case .done(let action), .ended(let action, _): action.text
         case .failsafe(let answers, _):
             answers.areUnanimous
                 ? "asked all members whether we may go on without the store: all agree"
@@ -90,8 +90,8 @@ extension TurnRecord {
         }
     }
 
-    private func words(_ peer: PeerStatus) -> String {
-        guard let answer = peer.answer else { return "\(peer.name): no answer" }
+    private func describe(_ peer: PeerStatus) -> String {
+        guard let answer = peer.response else { return "\(peer.name): no answer" }
         guard let position = answer.position else { return "\(peer.name): PostgreSQL is not running" }
         let timeline = answer.timeline.map { " on timeline \($0)" } ?? ""
         let place = "\(peer.name): \(answer.isInRecovery ? "" : "a primary at ")\(position)\(timeline)"
@@ -102,29 +102,29 @@ extension TurnRecord {
 
     // MARK: Observed changes
 
-    private func news(after previous: TurnRecord?) -> [Story.Line] {
+    private func changes(after previous: CycleRecord?) -> [TransitionReport.Line] {
         let before = previous?.observation
-        var news: [Story.Line] = []
-        func add(_ text: String, kind: Story.Line.Kind = .other) {
-            news.append(Story.Line(at: observation.wallTime, text: text, kind: kind))
+        var news: [TransitionReport.Line] = []
+        func add(_ text: String, kind: TransitionReport.Line.Kind = .other) {
+            news.append(TransitionReport.Line(at: observation.wallTime, text: text, kind: kind))
         }
-        if let text = leadership, text != previous?.leadership { add(text + leaderKeyDetails(previous)) }
+        if let text = leaderLockText, text != previous?.leaderLockText { add(text + leaderKeyDetails(previous)) }
         if observation.settings.isPaused != before?.settings.isPaused ?? false {
             add(observation.settings.isPaused ? "maintenance mode is on" : "maintenance mode is off")
         }
         if let request = cluster?.failover, request != previous?.cluster?.failover {
             add(
-                "an operator asked for a \(request.word)"
+                "an operator asked for a \(request.operationName)"
                     + (request.leader.map { " from \($0)" } ?? "") + (request.candidate.map { " to \($0)" } ?? ""),
                 kind: .operatorRequest)
         }
-        if observation.server.kindOf != before?.server.kindOf { add(serverText) }
+        if observation.server.category != before?.server.category { add(serverText) }
         return news
     }
 
-    private var leadership: String? {
-        switch observation.store {
-        case .silent: "the store gives no answer"
+    private var leaderLockText: String? {
+        switch observation.dcs {
+        case .unreachable: "the store gives no answer"
         case .cluster(let cluster) where cluster.isUnlocked: "no member holds the leader key"
         case .cluster(let cluster):
             cluster.leader.map {
@@ -133,12 +133,12 @@ extension TurnRecord {
         }
     }
 
-    private func leaderKeyDetails(_ previous: TurnRecord?) -> String {
-        switch observation.store {
-        case .silent(let failure): return ": \(failure)"
+    private func leaderKeyDetails(_ previous: CycleRecord?) -> String {
+        switch observation.dcs {
+        case .unreachable(let failure): return ": \(failure)"
         case .cluster(let cluster) where cluster.isUnlocked:
             guard let former = observation.lastClusterWithLeader?.leader?.name else { return "" }
-            let seen = leaderLastSeen.map { ", last seen \((observation.now - $0).words) ago" } ?? ""
+            let seen = leaderLastSeen.map { ", last seen \((observation.now - $0).preciseDescription) ago" } ?? ""
             return " (it was \(former)'s\(seen), ttl \(observation.settings.ttl.wholeSeconds) s)"
         case .cluster: return ""
         }
@@ -147,7 +147,7 @@ extension TurnRecord {
     private var serverText: String {
         switch observation.server {
         case .stopped:
-            if case .holds(let control) = observation.directory {
+            if case .initialized(let control) = observation.directory {
                 "PostgreSQL is not running, pg_control says \"\(control.state.rawValue)\""
             } else {
                 "there is no database"
@@ -162,7 +162,7 @@ extension TurnRecord {
 }
 
 extension ServerStatus {
-    fileprivate var kindOf: String {
+    fileprivate var category: String {
         switch self {
         case .stopped: "stopped"
         case .starting: "starting"
@@ -174,19 +174,19 @@ extension ServerStatus {
 
 extension ShutdownRecord {
     /// The steps that led to the release of the leader lock, excluding waits.
-    package var lines: [Story.Line] {
+    package var lines: [TransitionReport.Line] {
         steps.compactMap { step in
-            func line(_ text: String, took: Duration? = nil) -> Story.Line {
-                Story.Line(at: wallTime(of: step.began + step.took), text: text, took: took)
+            func line(_ text: String, took: Duration? = nil) -> TransitionReport.Line {
+                TransitionReport.Line(at: wallTime(of: step.began + step.took), text: text, took: took)
             }
             switch (step.step, step.event) {
-            case (.orderStop(let mode), _): return line("told PostgreSQL to stop, \(mode.rawValue)")
+            case (.requestStop(let mode), _): return line("told PostgreSQL to stop, \(mode.rawValue)")
             case (_, .checkpointWritten(let checkpoint, _)):
                 return line("PostgreSQL has written its last record at \(checkpoint.lastPosition)", took: step.took)
             case (_, .serverStopped): return line("PostgreSQL has stopped", took: step.took)
             case (_, .stopFailed(let why)): return line("PostgreSQL did not stop: \(why)")
-            case (.releaseKey, .keyReleased(.written)): return line("gave the leader key away", took: step.took)
-            case (.releaseKey, .keyReleased): return line("the leader key could not be given away", took: step.took)
+            case (.releaseLock, .lockReleased(.written)): return line("gave the leader key away", took: step.took)
+            case (.releaseLock, .lockReleased): return line("the leader key could not be given away", took: step.took)
             case (.finished(.leftRunning), _): return line("PostgreSQL is left running")
             default: return nil
             }
@@ -195,7 +195,7 @@ extension ShutdownRecord {
 }
 
 extension JobOutcome {
-    package var words: String {
+    package var text: String {
         switch self {
         case .succeeded: "done"
         case .failed(let why): "failed: \(why)"
@@ -203,25 +203,25 @@ extension JobOutcome {
         case .divergence(.none): "our WAL is a beginning of the leader's"
         case .divergence(.diverged): "we have something that the leader never had"
         case .divergence(.unknown(let why)): "not known yet: \(why)"
-        case .divergence(.needsCopy(let why)): "only a new copy helps: \(why)"
+        case .divergence(.needsReinit(let why)): "only a new copy helps: \(why)"
         case .divergence: "not known yet"
         }
     }
 }
 
 extension RewindOutcome {
-    package var words: String {
+    package var text: String {
         switch self {
         case .rewound: "done"
-        case .notNow(let why): "not now: \(why)"
+        case .postponed(let why): "not now: \(why)"
         case .failed(let why, isFinal: _): "failed: \(why)"
         case .cancelled: "called off"
         }
     }
 }
 
-extension LeaderKeyOutcome {
-    fileprivate var words: String {
+extension LeaderLockOutcome {
+    fileprivate var text: String {
         switch self {
         case .held: "it is ours"
         case .lostTo(let other): other.map { "it went to \($0)" } ?? "another member has it"
@@ -232,24 +232,24 @@ extension LeaderKeyOutcome {
 
 extension Action {
     /// A description of the action in the past tense.
-    package var words: String {
+    package var text: String {
         switch self {
-        case .renewLeaderKey: "renewed the leader key"
-        case .acquireLeaderKey: "took the leader key"
-        case .releaseLeaderKey: "gave the leader key away"
+        case .renewLeaderLock: "renewed the leader key"
+        case .acquireLeaderLock: "took the leader key"
+        case .releaseLeaderLock: "gave the leader key away"
         case .clearFailoverRequest: "removed the operator's request"
         case .claimInitialize: "claimed the right to create the cluster"
         case .writeInitialize: "wrote the cluster's identity"
         case .cancelInitialize: "gave up the right to create the cluster"
         case .restoreConfiguration: "wrote the dynamic configuration"
         case .recordHistory: "recorded the timeline's history"
-        case .announce(let role), .assume(let role): "told callbacks and store: \(role.rawValue)"
+        case .announce(let role), .assumeInitialRole(let role): "told callbacks and store: \(role.rawValue)"
         case .begin(let job): "began: \(job.name)"
         case .cancelJob: "called the running task off"
         case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"
-        case .leaveUpstream: "ended the WAL receiver"
+        case .disconnectUpstream: "ended the WAL receiver"
         case .seal(let seal): "sealed against \(seal.leader): nothing more is received from it"
-        case .reclaimLeaderKey: "reclaimed the leader lock"
+        case .reclaimLeaderLock: "reclaimed the leader lock"
         case .repairRestoredKeys: "rewrote /sync and the timeline claim in the restored DCS"
         case .takeOver: "asked for the key of the silent leader"
         }
@@ -258,7 +258,7 @@ extension Action {
 
 extension Duration {
     /// The duration with two or three significant digits, such as `3.2 ms`, `110 ms`, `1.25 s` or `42 s`.
-    package var words: String {
+    package var preciseDescription: String {
         let tenths = (inNanoseconds + 50_000) / 100_000
         if tenths < 100 { return "\(tenths / 10).\(tenths % 10) ms" }
         if tenths < 10_000 { return "\((tenths + 5) / 10) ms" }
@@ -271,15 +271,15 @@ extension Duration {
 extension Rules {
     /// Returns the explanation of the rule with this full name, without specification IDs. Returns nil if the rule no
     /// longer exists.
-    package static func sentence(of name: String) -> String? { sentences[name] }
+    package static func explanation(of name: String) -> String? { explanations[name] }
 
-    private static let sentences: [String: String] = Dictionary(
-        tables.flatMap { table in table.rules.map { ("\(table.name)/\($0.name)", plain($0.sentence)) } },
+    private static let explanations: [String: String] = Dictionary(
+        tables.flatMap { table in table.rules.map { ("\(table.name)/\($0.name)", removingSpecIDs($0.explanation)) } },
         uniquingKeysWith: { first, _ in first })
 
-    private static func plain(_ sentence: String) -> String {
+    private static func removingSpecIDs(_ sentence: String) -> String {
         guard let begin = sentence.firstRange(of: " (HA-"), let end = sentence[begin.upperBound...].firstIndex(of: ")")
         else { return sentence }
-        return plain(String(sentence[..<begin.lowerBound] + sentence[sentence.index(after: end)...]))
+        return removingSpecIDs(String(sentence[..<begin.lowerBound] + sentence[sentence.index(after: end)...]))
     }
 }

@@ -5,33 +5,33 @@ import PatroniHA
 import PatroniSupport
 
 /// A member's role when no transition is in progress.
-package enum Standing: Sendable, Hashable {
+package enum SteadyState: Sendable, Hashable {
     case leading
     case following(MemberName)
 }
 
-extension TurnRecord {
+extension CycleRecord {
     /// The member's steady state, or nil while a transition is in progress or the leader is unknown.
-    package var standing: Standing? {
-        guard case .settled = end?.decision, observation.job == nil, !beginsJob, let cluster, !cluster.isUnlocked,
+    package var steadyState: SteadyState? {
+        guard case .settled = finalVerdict?.decision, observation.job == nil, !beginsJob, let cluster, !cluster.isUnlocked,
             let leader = cluster.leader?.name, let running = observation.server.running
         else { return nil }
         if leader != observation.me {
             // A member that cannot reach the leader is in transition to a new one.
-            return running.isPrimary || observation.sealing.missed == leader ? nil : .following(leader)
+            return running.isPrimary || observation.sealing.unreachableLeader == leader ? nil : .following(leader)
         }
         let mayLead = running.isPrimary || observation.settings.isStandbyCluster
-        return mayLead && renewal == .held && !deeds.contains(.releaseLeaderKey) ? .leading : nil
+        return mayLead && renewal == .held && !actions.contains(.releaseLeaderLock) ? .leading : nil
     }
 
-    private var renewal: LeaderKeyOutcome? {
-        for case .leaderKey(_, let outcome, _)? in steps.reversed().map(\.learned) { return outcome }
+    private var renewal: LeaderLockOutcome? {
+        for case .leaderLock(_, let outcome, _)? in steps.reversed().map(\.result) { return outcome }
         return nil
     }
 }
 
 /// Describes how a member moved from one steady state to the next, or why it has not reached one yet.
-package struct Story: Sendable, Hashable {
+package struct TransitionReport: Sendable, Hashable {
     package struct Line: Sendable, Hashable {
         package enum Kind: String, Sendable, Hashable {
             case operatorRequest = "operator_request"
@@ -44,16 +44,16 @@ package struct Story: Sendable, Hashable {
         /// The full name (`table/rule`) of the rule that made this decision, if any.
         package var rule: String?
         /// The rule's explanation.
-        package var because: String?
+        package var ruleExplanation: String?
         package var kind = Kind.other
         /// The members that were queried in this step and did not respond.
         package var unreachable: [MemberName] = []
     }
 
     package var member: MemberName
-    package var before: Standing?
+    package var before: SteadyState?
     /// The resulting state, or nil if the transition is still in progress.
-    package var after: Standing?
+    package var after: SteadyState?
     package var began: WallTime
     package var ended: WallTime
     package var lines: [Line]
@@ -67,7 +67,7 @@ package struct Story: Sendable, Hashable {
     /// Whether this member became the leader.
     package var isTakeover: Bool { after == .leading && before != .leading }
 
-    private func leader(_ standing: Standing?) -> MemberName? {
+    private func leader(_ standing: SteadyState?) -> MemberName? {
         switch standing {
         case .leading: member
         case .following(let other): other
@@ -95,55 +95,55 @@ package struct Story: Sendable, Hashable {
 extension FlightLog {
     /// The transitions, oldest first. The last one might still be in progress. Minor repairs within a steady state are
     /// omitted.
-    package var stories: [Story] {
-        var stories: [Story] = []
-        var standing: Standing?
+    package var transitions: [TransitionReport] {
+        var stories: [TransitionReport] = []
+        var standing: SteadyState?
         var run: [FlightEntry] = []
-        var previous: TurnRecord?
+        var previous: CycleRecord?
         for entry in entries {
             run.append(entry)
-            guard let turn = entry.turn, let now = turn.standing else { continue }
-            if now != standing || run.contains(where: \.isWeighty) {
-                stories.append(Self.story(run, after: previous, from: standing, to: now))
+            guard let cycle = entry.cycle, let now = cycle.steadyState else { continue }
+            if now != standing || run.contains(where: \.isSignificant) {
+                stories.append(Self.makeTransition(run, after: previous, from: standing, to: now))
             }
-            (standing, run, previous) = (now, [], turn)
+            (standing, run, previous) = (now, [], cycle)
         }
-        if run.contains(where: { $0.turn != nil }) {
-            stories.append(Self.story(run, after: previous, from: standing, to: nil))
+        if run.contains(where: { $0.cycle != nil }) {
+            stories.append(Self.makeTransition(run, after: previous, from: standing, to: nil))
         }
         return stories
     }
 
-    private static func story(
-        _ run: [FlightEntry], after previous: TurnRecord?, from before: Standing?, to after: Standing?
-    ) -> Story {
-        var lines: [Story.Line] = []
+    private static func makeTransition(
+        _ run: [FlightEntry], after previous: CycleRecord?, from before: SteadyState?, to after: SteadyState?
+    ) -> TransitionReport {
+        var lines: [TransitionReport.Line] = []
         // An operator's earlier request belongs to the report, even if an uneventful HA cycle saw it first.
         var previous = previous?.withoutRequest
         for entry in run {
             lines += entry.lines(after: previous)
-            previous = entry.turn ?? previous
+            previous = entry.cycle ?? previous
         }
         let ends = run.map(\.at)
-        return Story(
+        return TransitionReport(
             member: run.last?.member ?? "", before: before, after: after, began: lines.first?.at ?? ends[0],
             ended: ends.max() ?? ends[0], lines: lines, timeline: previous?.observation.server.running?.timeline)
     }
 }
 
-extension TurnRecord {
-    fileprivate var withoutRequest: TurnRecord {
-        guard case .cluster(var cluster) = observation.store else { return self }
+extension CycleRecord {
+    fileprivate var withoutRequest: CycleRecord {
+        guard case .cluster(var cluster) = observation.dcs else { return self }
         cluster.failover = nil
         var record = self
-        record.observation.store = .cluster(cluster)
+        record.observation.dcs = .cluster(cluster)
         return record
     }
 }
 
 extension FlightEntry {
     /// Whether the entry is worth reporting even if the member ends up in the same state.
-    fileprivate var isWeighty: Bool {
+    fileprivate var isSignificant: Bool {
         guard case .ended(let job, _, took: _) = event else { return false }
         switch job {
         case .follow, .checkDivergence: return false

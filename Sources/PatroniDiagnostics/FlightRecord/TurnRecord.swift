@@ -5,10 +5,10 @@ import PatroniHA
 import PatroniSupport
 
 /// All inputs and outputs of the rules in one HA cycle. Replaying the inputs produces the same decisions.
-package struct TurnRecord: Sendable, Hashable, Codable {
+package struct CycleRecord: Sendable, Hashable, Codable {
     package var observation: Observation
     /// The state of the rules before this HA cycle.
-    package var memory: Memory
+    package var memory: RuleMemory
     package var steps: [Step]
     package var took: Duration
     /// When a leader lock was last observed.
@@ -19,22 +19,22 @@ package struct TurnRecord: Sendable, Hashable, Codable {
     /// One verdict and its result. The verdict that ends the cycle has no result.
     package struct Step: Sendable, Hashable, Codable {
         package var verdict: Verdict
-        package var learned: Learned?
+        package var result: StepResult?
         package var began: Moment
         package var took: Duration
 
-        private enum CodingKeys: String, CodingKey { case verdict, learned, began, took }
+        private enum CodingKeys: String, CodingKey { case verdict, result = "learned", began, took }
 
-        package init(verdict: Verdict, learned: Learned? = nil, began: Moment, took: Duration = .zero) {
+        package init(verdict: Verdict, result: StepResult? = nil, began: Moment, took: Duration = .zero) {
             self.verdict = verdict
-            self.learned = learned
+            self.result = result
             self.began = began
             self.took = took
         }
     }
 
     package init(
-        observation: Observation, memory: Memory, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
+        observation: Observation, memory: RuleMemory, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
     ) {
         self.observation = observation
         self.memory = memory
@@ -50,14 +50,14 @@ package struct TurnRecord: Sendable, Hashable, Codable {
     package func wallTime(of moment: Moment) -> WallTime { observation.wallTime + (moment - observation.now) }
 
     /// The verdict that ended the HA cycle.
-    package var end: Verdict? { steps.last?.verdict }
+    package var finalVerdict: Verdict? { steps.last?.verdict }
 
-    package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
+    package var cluster: Cluster? { if case .cluster(let cluster) = observation.dcs { cluster } else { nil } }
 
     /// The actions performed, except for renewing the leader lock.
-    package var deeds: [Action] {
+    package var actions: [Action] {
         steps.compactMap { step in
-            if case .act(let action, _) = step.verdict.decision, action != .renewLeaderKey { action } else { nil }
+            if case .act(let action, _) = step.verdict.decision, action != .renewLeaderLock { action } else { nil }
         }
     }
 }
@@ -66,24 +66,24 @@ package struct TurnRecord: Sendable, Hashable, Codable {
 package struct ReplayDifference: Sendable, Hashable {
     /// The 1-based number of the step.
     package var step: Int
-    package var then: Verdict
-    package var now: Verdict
+    package var recorded: Verdict
+    package var replayed: Verdict
 }
 
-extension TurnRecord {
+extension CycleRecord {
     /// Replays the record against the current rules. Returns nil if they make the same decisions, even if a rule has
     /// been renamed.
     package func replay() -> ReplayDifference? { replay(Rules.tables) }
 
     /// Replays the record against other rules, for tests.
     func replay(_ tables: [RuleTable]) -> ReplayDifference? {
-        var turn = Turn(observation, memory)
+        var cycle = Cycle(observation, memory)
         for (index, step) in steps.enumerated() {
-            let verdict = turn.next(tables)
+            let verdict = cycle.next(tables)
             if verdict.decision != step.verdict.decision {
-                return ReplayDifference(step: index + 1, then: step.verdict, now: verdict)
+                return ReplayDifference(step: index + 1, recorded: step.verdict, replayed: verdict)
             }
-            if let learned = step.learned { turn.learn(learned, at: step.began + step.took) }
+            if let result = step.result { cycle.record(result, at: step.began + step.took) }
         }
         return nil
     }
@@ -93,23 +93,23 @@ extension Reason {
     /// The reason without values that change in every HA cycle, such as remaining seconds, lag and error messages.
     package var fingerprint: Reason {
         switch self {
-        case .storeSilent(let failure): .storeSilent(failure.fingerprint)
-        case .storeSilentLeaseValid(_, let failure): .storeSilentLeaseValid(left: .zero, failure.fingerprint)
+        case .dcsUnreachable(let failure): .dcsUnreachable(failure.fingerprint)
+        case .dcsUnreachableLeaseValid(_, let failure): .dcsUnreachableLeaseValid(left: .zero, failure.fingerprint)
         case .raceUndecided(let failure): .raceUndecided(failure.fingerprint)
         case .initializeUnknown(let failure): .initializeUnknown(failure.fingerprint)
         case .stillStarting: .stillStarting(left: .zero)
         case .tooFarBehind: .tooFarBehind(.zero)
         case .raceBackoff: .raceBackoff(left: .zero)
         case .failsafeNotAccepted(_, let objections): .failsafeNotAccepted(left: .zero, objections)
-        case .serverDoesNotAnswer: .serverDoesNotAnswer("")
+        case .serverUnresponsive: .serverUnresponsive("")
         case .divergenceUnknown: .divergenceUnknown("")
         default: self
         }
     }
 }
 
-extension StoreFailure {
-    fileprivate var fingerprint: StoreFailure { StoreFailure(kind, "") }
+extension DCSError {
+    fileprivate var fingerprint: DCSError { DCSError(kind, "") }
 }
 
 extension Decision {
@@ -124,21 +124,21 @@ extension Decision {
 
 // MARK: Defaults for fields that older records lack
 
-extension Memory: HasDefaults { package static var blank: Memory { Memory() } }
-extension ClusterSettings: HasDefaults { package static var blank: ClusterSettings { ClusterSettings() } }
-extension Cluster: HasDefaults { package static var blank: Cluster { Cluster() } }
-extension Member: HasDefaults { package static var blank: Member { Member(name: "") } }
-extension SyncState: HasDefaults { package static var blank: SyncState { .none } }
-extension ClusterStatus: HasDefaults { package static var blank: ClusterStatus { ClusterStatus() } }
-extension SealingView: HasDefaults { package static var blank: SealingView { SealingView() } }
-extension PeerAnswer: HasDefaults {
-    package static var blank: PeerAnswer { PeerAnswer(isInRecovery: true, position: nil, timeline: nil) }
+extension RuleMemory: HasDefaults { package static var defaultValue: RuleMemory { RuleMemory() } }
+extension ClusterSettings: HasDefaults { package static var defaultValue: ClusterSettings { ClusterSettings() } }
+extension Cluster: HasDefaults { package static var defaultValue: Cluster { Cluster() } }
+extension Member: HasDefaults { package static var defaultValue: Member { Member(name: "") } }
+extension SyncState: HasDefaults { package static var defaultValue: SyncState { .none } }
+extension ClusterStatus: HasDefaults { package static var defaultValue: ClusterStatus { ClusterStatus() } }
+extension SealingView: HasDefaults { package static var defaultValue: SealingView { SealingView() } }
+extension PeerResponse: HasDefaults {
+    package static var defaultValue: PeerResponse { PeerResponse(isInRecovery: true, position: nil, timeline: nil) }
 }
 extension Observation: HasDefaults {
-    package static var blank: Observation {
+    package static var defaultValue: Observation {
         Observation(
             now: Moment(nanoseconds: 0), wallTime: WallTime(microseconds: 0), me: "",
-            store: .silent(StoreFailure(.unreachable, "")), directory: .empty, server: .stopped)
+            dcs: .unreachable(DCSError(.unreachable, "")), directory: .empty, server: .stopped)
     }
 }
-extension ShutdownRecord: HasDefaults { package static var blank: ShutdownRecord { ShutdownRecord(.blank) } }
+extension ShutdownRecord: HasDefaults { package static var defaultValue: ShutdownRecord { ShutdownRecord(.defaultValue) } }

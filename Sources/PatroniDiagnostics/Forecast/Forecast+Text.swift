@@ -7,15 +7,15 @@ import PatroniSupport
 extension Forecast {
     /// The forecast as human-readable lines.
     package var lines: [String] {
-        var lines = [leadership, pause]
+        var lines = [leadershipText, downtimeText]
         if case .switchover = event, leaders == [formerLeader].compactMap({ $0 }) { lines = [] }
-        if let orphaned {
+        if let lostWriteWindow {
             lines.append(
-                "Clients that still reach \(formerLeader?.text ?? "it") could write there for \(orphaned.words), and would lose it."
+                "Clients that still reach \(formerLeader?.text ?? "it") could write there for \(lostWriteWindow.formatted), and would lose it."
             )
         }
         if !leaders.isEmpty, leaders != [formerLeader] { lines.append(lossText) }
-        if let recovery { lines.append("When the store is back, writes would go on after \(recovery.words).") }
+        if let recoveryTime { lines.append("When the store is back, writes would go on after \(recoveryTime.formatted).") }
         if let successors, let leader = formerLeader {
             lines.append(
                 successors.isEmpty
@@ -23,13 +23,13 @@ extension Forecast {
                     : "After that \(Self.anyOf(successors)) could still replace \(leader).")
         }
         lines += remarks.map { $0.prefix(1).uppercased() + $0.dropFirst() + "." }
-        lines += others.map { "  \($0.text)" }
+        lines += ineligibleMembers.map { "  \($0.text)" }
         return lines
     }
 
     private static func anyOf(_ names: [MemberName]) -> String { names.map(\.text).joined(separator: " or ") }
 
-    private var leadership: String {
+    private var leadershipText: String {
         if leaders.isEmpty { return "Nobody would lead." }
         if leaders == [formerLeader] { return "\(Self.anyOf(leaders)) would go on leading." }
         let choice = leaders.count > 1 ? ", whoever is first" : ""
@@ -38,12 +38,12 @@ extension Forecast {
         return "\(Self.anyOf(leaders)) would lead\(choice)\(ahead)."
     }
 
-    private var pause: String {
+    private var downtimeText: String {
         switch writes {
-        case .goOn: "Writes would go on."
-        case .pause(let span): "Nothing could be written for \(span.words)."
+        case .uninterrupted: "Writes would go on."
+        case .pause(let span): "Nothing could be written for \(span.formatted)."
         case .stop(let after) where after.upperBound == .zero: "Nothing could be written from then on."
-        case .stop(let after): "After \(after.words) nothing could be written any more."
+        case .stop(let after): "After \(after.formatted) nothing could be written any more."
         }
     }
 
@@ -63,15 +63,15 @@ extension Forecast {
             "next_leaders": .array(leaders.map { .string($0.text) }),
             "next_leaders_if_ahead": .array(leadersIfAhead.map { .string($0.text) }),
             "cannot_lead": .array(
-                others.map { other in
+                ineligibleMembers.map { other in
                     [
-                        "name": .string(other.name.text), "obstacle": other.obstacle.map { .string($0.word) } ?? .null,
+                        "name": .string(other.name.text), "obstacle": other.obstacle.map { .string($0.code) } ?? .null,
                         "text": .string(other.text),
                     ]
                 }),
         ]
         switch writes {
-        case .goOn: out["writes"] = "go on"
+        case .uninterrupted: out["writes"] = "go on"
         case .pause(let span):
             out["writes"] = "pause"
             out["seconds_without_writes"] = span.json
@@ -83,8 +83,8 @@ extension Forecast {
         case .nothing: out["bytes_lost"] = ["now": 0, "at_most": 0]
         case .unsent(let now, let limit): out["bytes_lost"] = ["now": .int(now.bytes), "at_most": .int(limit.bytes)]
         }
-        out["seconds_written_in_vain"] = orphaned?.json
-        out["seconds_until_recovery"] = recovery?.json
+        out["seconds_written_in_vain"] = lostWriteWindow?.json
+        out["seconds_until_recovery"] = recoveryTime?.json
         if let successors { out["could_still_replace_leader"] = .array(successors.map { .string($0.text) }) }
         out["remarks"] = .array(remarks.map(JSON.string))
         return out
@@ -93,7 +93,7 @@ extension Forecast {
 
 extension ClosedRange<Duration> {
     /// The range as text, such as `2 to 5 s` or `up to 16 s`. The bounds are rounded outwards.
-    package var words: String {
+    package var formatted: String {
         let most =
             upperBound <= .seconds(10) ? Self.tenths(upperBound, up: true) : "\(Self.seconds(upperBound, up: true))"
         let least =

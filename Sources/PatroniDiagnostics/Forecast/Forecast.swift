@@ -6,15 +6,15 @@ import PatroniHA
 import PatroniSupport
 
 package struct Forecast: Sendable, Hashable {
-    package enum Writes: Sendable, Hashable {
-        case goOn
+    package enum WriteImpact: Sendable, Hashable {
+        case uninterrupted
         /// Writes pause for this long and then resume automatically.
         case pause(ClosedRange<Duration>)
         /// Writes stop this long after the event and do not resume until an operator intervenes.
         case stop(after: ClosedRange<Duration>)
     }
 
-    package enum Loss: Sendable, Hashable {
+    package enum DataLoss: Sendable, Hashable {
         case nothing
         /// The WAL that the next leader has not received is lost. `now` is its current size, and `limit` is the most
         /// that the settings allow beyond the leader's last reported LSN.
@@ -29,19 +29,19 @@ package struct Forecast: Sendable, Hashable {
     /// event.
     package var leadersIfAhead: [MemberName] = []
     /// The members that cannot become the leader, with the reasons.
-    package var others: [ElectionReport.Candidate] = []
-    package var writes: Writes
-    package var loss = Loss.nothing
+    package var ineligibleMembers: [ElectionReport.Candidate] = []
+    package var writes: WriteImpact
+    package var loss = DataLoss.nothing
     /// How long clients that still reach the old primary can keep writing to it. Those writes are lost.
-    package var orphaned: ClosedRange<Duration>?
+    package var lostWriteWindow: ClosedRange<Duration>?
     /// How long writes remain unavailable after the DCS is back.
-    package var recovery: ClosedRange<Duration>?
+    package var recoveryTime: ClosedRange<Duration>?
     /// The members that could be promoted if the leader failed after the event.
     package var successors: [MemberName]?
     /// Explanations and additional information for the operator.
     package var remarks: [String] = []
 
-    init(_ event: WhatIf, from leader: MemberName?, leaders: [MemberName], writes: Writes) {
+    init(_ event: WhatIf, from leader: MemberName?, leaders: [MemberName], writes: WriteImpact) {
         self.event = event
         formerLeader = leader
         self.leaders = leaders
@@ -49,9 +49,9 @@ package struct Forecast: Sendable, Hashable {
     }
 
     /// The maximum write downtime, or nil if writes do not resume automatically.
-    package var longestPause: Duration? {
+    package var maximumDowntime: Duration? {
         switch writes {
-        case .goOn: .zero
+        case .uninterrupted: .zero
         case .pause(let span): span.upperBound
         case .stop: nil
         }
@@ -59,7 +59,7 @@ package struct Forecast: Sendable, Hashable {
 }
 
 /// Accumulates the minimum and maximum of several durations.
-struct Spread {
+struct DurationBounds {
     private(set) var range: ClosedRange<Duration>?
 
     mutating func add(_ time: Duration) {
@@ -72,56 +72,56 @@ extension LiveCluster {
     /// ``assumingAllReachable``).
     package func forecast(_ event: WhatIf) -> Forecast {
         switch event {
-        case .dies(let name) where name == leader: losesLeader(event, .dead)
-        case .isCutOff(let name) where name == leader: losesLeader(event, .cutOff)
-        case .dies(let name), .isCutOff(let name): losesStandby(event, name)
-        case .storeIsGone: losesStore()
-        case .switchover(let candidate): switchesOver(to: candidate)
+        case .failure(let name) where name == leader: forecastLeaderLoss(event, .dead)
+        case .partition(let name) where name == leader: forecastLeaderLoss(event, .isolated)
+        case .failure(let name), .partition(let name): forecastReplicaLoss(event, name)
+        case .dcsOutage: forecastDCSOutage()
+        case .switchover(let candidate): forecastSwitchover(to: candidate)
         }
     }
 
     /// An upper bound for the duration of any automatic recovery.
-    private var patience: Duration { settings.ttl * 2 + settings.primaryRaceBackoff + .seconds(30) }
+    private var simulationHorizon: Duration { settings.ttl * 2 + settings.primaryRaceBackoff + .seconds(30) }
 
     // MARK: Leader failure
 
-    private func losesLeader(_ event: WhatIf, _ link: Player.Link) -> Forecast {
-        var (winners, ahead, pause, orphaned) = (Set<MemberName>(), Set<MemberName>(), Spread(), Spread())
-        var (obstacles, isStuck) = ([MemberName: Obstacle](), false)
+    private func forecastLeaderLoss(_ event: WhatIf, _ link: WhatIfMember.Connectivity) -> Forecast {
+        var (winners, ahead, pause, orphaned) = (Set<MemberName>(), Set<MemberName>(), DurationBounds(), DurationBounds())
+        var (obstacles, isStuck) = ([MemberName: PromotionObstacle](), false)
         let others = cluster.members.filter { $0.name != leader }
         for member in others {
-            for pace in Rehearsal.Pace.allCases {
-                var rehearsal = Rehearsal(self, pace, first: member.name)
-                rehearsal.lose(leader, link)
-                if let time = rehearsal.run(for: patience, until: { $0.writer != nil }), let winner = rehearsal.writer {
+            for pace in WhatIfSimulation.Timing.allCases {
+                var rehearsal = WhatIfSimulation(self, pace, first: member.name)
+                rehearsal.injectFailure(leader, link)
+                if let time = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }), let winner = rehearsal.writablePrimary {
                     winners.insert(winner)
                     pause.add(time)
                 } else if let winner = rehearsal.primary {
                     winners.insert(winner)
                     isStuck = true
                 }
-                if let stopped = rehearsal.stoppedWriting { orphaned.add(stopped - rehearsal.beginning) }
+                if let stopped = rehearsal.writesStoppedAt { orphaned.add(stopped - rehearsal.startTime) }
                 obstacles[member.name] = obstacle(for: member, rehearsal)
             }
-            var rehearsal = Rehearsal(self, .quick, first: member.name, isAhead: true)
-            rehearsal.lose(leader, link)
-            _ = rehearsal.run(for: patience, until: { $0.writer != nil })
-            if let winner = rehearsal.writer { ahead.insert(winner) }
+            var rehearsal = WhatIfSimulation(self, .quick, first: member.name, isAhead: true)
+            rehearsal.injectFailure(leader, link)
+            _ = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil })
+            if let winner = rehearsal.writablePrimary { ahead.insert(winner) }
         }
         let range = isStuck ? nil : pause.range
         var forecast = Forecast(
             event, from: leader, leaders: winners.sorted(),
-            writes: range.map(Forecast.Writes.pause) ?? .stop(after: .zero ... .zero))
+            writes: range.map(Forecast.WriteImpact.pause) ?? .stop(after: .zero ... .zero))
         forecast.leadersIfAhead = ahead.subtracting(winners).sorted()
-        forecast.others = others.filter { !winners.contains($0.name) && !ahead.contains($0.name) }
+        forecast.ineligibleMembers = others.filter { !winners.contains($0.name) && !ahead.contains($0.name) }
             .map { .init($0.name, obstacles[$0.name]) }
         forecast.loss = loss(winners)
-        if link == .cutOff { forecast.orphaned = orphaned.range }
+        if link == .isolated { forecast.lostWriteWindow = orphaned.range }
         forecast.remarks = remarks(winners)
         return forecast
     }
 
-    private func obstacle(for member: Member, _ rehearsal: Rehearsal) -> Obstacle {
+    private func obstacle(for member: Member, _ rehearsal: WhatIfSimulation) -> PromotionObstacle {
         if reports[member.name] == nil { return .unreachable }
         if let obstacle = Candidacy(cluster, settings).obstacle(for: member.name, member.tags) { return obstacle }
         return rehearsal[member.name]?.obstacle ?? .other("doesn't take over")
@@ -129,7 +129,7 @@ extension LiveCluster {
 
     /// Returns the possible data loss. In synchronous mode there is none, because the winner of the race has every
     /// acknowledged commit.
-    private func loss(_ winners: Set<MemberName>) -> Forecast.Loss {
+    private func loss(_ winners: Set<MemberName>) -> Forecast.DataLoss {
         if winners.isEmpty || settings.isSynchronous && !cluster.sync.isEmpty { return .nothing }
         let front = leader.flatMap { reports[$0]?.position } ?? cluster.status.position ?? .zero
         let lags = winners.compactMap { reports[$0]?.position?.lag(behind: front) }
@@ -150,27 +150,27 @@ extension LiveCluster {
 
     // MARK: Replica failure
 
-    private func losesStandby(_ event: WhatIf, _ name: MemberName) -> Forecast {
+    private func forecastReplicaLoss(_ event: WhatIf, _ name: MemberName) -> Forecast {
         var forecast = Forecast(event, from: leader, leaders: leader.map { [$0] } ?? [], writes: writes(without: name))
         let rest = without(name).with(settings)
-        forecast.successors = leader.map { rest.losesLeader(.dies($0), .dead).leaders }
+        forecast.successors = leader.map { rest.forecastLeaderLoss(.failure($0), .dead).leaders }
         if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
         return forecast
     }
 
     /// Returns the effect on writes of losing a replica that commits might be waiting for.
-    private func writes(without name: MemberName) -> Forecast.Writes {
+    private func writes(without name: MemberName) -> Forecast.WriteImpact {
         guard let leader else { return .stop(after: .zero ... .zero) }
-        guard settings.isSynchronous, cluster.sync.hasStandby(name) else { return .goOn }
+        guard settings.isSynchronous, cluster.sync.hasStandby(name) else { return .uninterrupted }
         let rest = without(name)
         if settings.isSynchronousModeStrict, rest.synchronousStandbys(of: leader).isEmpty {
             return .stop(after: .zero ... .zero)
         }
         // With quorum commit, any other standby can confirm instead.
-        if cluster.sync.quorum > 0 { return .goOn }
+        if cluster.sync.quorum > 0 { return .uninterrupted }
         // A closed connection is detected immediately, and a stalled one after half of `ttl`. The leader checks every
         // second.
-        return .pause(.zero...(ConfirmationProgress.patience(settings) + .seconds(1)))
+        return .pause(.zero...(StalledStandbyDetector.timeout(settings) + .seconds(1)))
     }
 
     /// Returns the synchronous standbys that the leader would select from the streaming replicas.
@@ -186,31 +186,31 @@ extension LiveCluster {
         }
         let status = SynchronousStatus(
             names: "", commitLevel: "on", position: reports[leader]?.position ?? .zero, streams: streams)
-        return SynchronousReplication.pick(
+        return SynchronousReplication.selectStandbys(
             .init(me: leader, settings: settings, members: cluster.members, sync: cluster.sync, status: status))
     }
 
     // MARK: DCS outage
 
-    private func losesStore() -> Forecast {
-        var (stop, recovery) = (Spread(), Spread())
-        for pace in Rehearsal.Pace.allCases {
-            var rehearsal = Rehearsal(self, pace)
-            rehearsal.isStoreThere = false
-            guard let time = rehearsal.run(for: patience * 2, until: { $0.stoppedWriting != nil }) else { continue }
+    private func forecastDCSOutage() -> Forecast {
+        var (stop, recovery) = (DurationBounds(), DurationBounds())
+        for pace in WhatIfSimulation.Timing.allCases {
+            var rehearsal = WhatIfSimulation(self, pace)
+            rehearsal.isDCSAvailable = false
+            guard let time = rehearsal.run(for: simulationHorizon * 2, until: { $0.writesStoppedAt != nil }) else { continue }
             stop.add(time)
             // Run long enough for all members to reach a steady state without the DCS.
-            _ = rehearsal.run(for: patience, until: { _ in false })
-            rehearsal.isStoreThere = true
-            rehearsal.free()
+            _ = rehearsal.run(for: simulationHorizon, until: { _ in false })
+            rehearsal.isDCSAvailable = true
+            rehearsal.removeLeaderLock()
             // An earlier request might still be waiting for its response.
             let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
-            if let back = rehearsal.run(for: patience, until: { $0.writer != nil }) { recovery.add(back + waiting) }
+            if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) { recovery.add(back + waiting) }
         }
         var forecast = Forecast(
-            .storeIsGone, from: leader, leaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
-            writes: stop.range.map { .stop(after: $0) } ?? .goOn)
-        forecast.recovery = recovery.range
+            .dcsOutage, from: leader, leaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
+            writes: stop.range.map { .stop(after: $0) } ?? .uninterrupted)
+        forecast.recoveryTime = recovery.range
         if settings.isPaused {
             forecast.remarks = ["maintenance mode is on: nothing is stopped, and nobody is promoted"]
         } else if settings.isFailsafeModeEnabled {
@@ -226,19 +226,19 @@ extension LiveCluster {
 
     // MARK: Switchover
 
-    private func switchesOver(to candidate: MemberName?) -> Forecast {
-        var (winners, pause) = (Set<MemberName>(), Spread())
+    private func forecastSwitchover(to candidate: MemberName?) -> Forecast {
+        var (winners, pause) = (Set<MemberName>(), DurationBounds())
         var refusal: Reason?
         for member in cluster.members where member.name != leader {
-            for pace in Rehearsal.Pace.allCases {
-                var rehearsal = Rehearsal(self, pace, first: member.name)
-                rehearsal.store.failover = FailoverRequest(leader: leader, candidate: candidate, version: nil)
+            for pace in WhatIfSimulation.Timing.allCases {
+                var rehearsal = WhatIfSimulation(self, pace, first: member.name)
+                rehearsal.dcs.failover = FailoverRequest(leader: leader, candidate: candidate, version: nil)
                 rehearsal.wake(after: .zero)
                 let former = leader
                 _ = rehearsal.run(
-                    for: patience, until: { $0.writer != nil && $0.writer != former || $0.refusal != nil })
+                    for: simulationHorizon, until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.refusal != nil })
                 refusal = refusal ?? rehearsal.refusal
-                guard let stopped = rehearsal.stoppedWriting, let winner = rehearsal.writer else { continue }
+                guard let stopped = rehearsal.writesStoppedAt, let winner = rehearsal.writablePrimary else { continue }
                 winners.insert(winner)
                 pause.add(rehearsal.now - stopped + pace.stop)
             }
@@ -247,10 +247,10 @@ extension LiveCluster {
         var forecast = Forecast(
             .switchover(to: candidate), from: leader,
             leaders: isPossible ? winners.sorted() : leader.map { [$0] } ?? [],
-            writes: isPossible ? pause.range.map(Forecast.Writes.pause) ?? .goOn : .goOn)
+            writes: isPossible ? pause.range.map(Forecast.WriteImpact.pause) ?? .uninterrupted : .uninterrupted)
         if isPossible { return forecast }
         if case .noHealthyCandidate(_, let obstacles)? = refusal {
-            forecast.others = obstacles.map { .init($0.key, $0.value) }.sorted { $0.name < $1.name }
+            forecast.ineligibleMembers = obstacles.map { .init($0.key, $0.value) }.sorted { $0.name < $1.name }
             forecast.remarks = ["nothing would happen, as nobody who is asked for can take over"]
         } else {
             forecast.remarks = ["nothing would happen: " + (refusal?.text(leader ?? "") ?? "nobody leads")]
@@ -259,8 +259,8 @@ extension LiveCluster {
     }
 }
 
-extension Rehearsal {
-    mutating func lose(_ name: MemberName?, _ link: Player.Link) {
-        for index in players.indices where players[index].name == name { players[index].link = link }
+extension WhatIfSimulation {
+    mutating func injectFailure(_ name: MemberName?, _ link: WhatIfMember.Connectivity) {
+        for index in members.indices where members[index].name == name { members[index].connectivity = link }
     }
 }

@@ -13,15 +13,15 @@ extension LiveCluster {
         if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
         copy.cluster.successors = .noSuccessors
         if settings.takeoverKey == .successors, cluster.leaderMember?.guards?.hasPrefix("fencer") != false {
-            let names = cluster.members.filter { $0.name != leader && $0.mayLead && reports[$0.name] != nil }.map(
+            let names = cluster.members.filter { $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil }.map(
                 \.name)
             copy.cluster.successors = TakeoverList(
                 of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
         }
         // Only patroni-swift members report guards, and only they support sealed failover.
         for index in cluster.members.indices
-        where cluster.members[index].guards != nil && (settings.isSynchronous || settings.sealsAlways) {
-            copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingNotice()
+        where cluster.members[index].guards != nil && (settings.isSynchronous || settings.allowsAsyncSealedFailover) {
+            copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingStatus()
         }
         if !settings.isSynchronous { return copy }
         let standbys = copy.synchronousStandbys(of: leader)
@@ -33,10 +33,10 @@ extension LiveCluster {
 
     /// Returns the log lines for the jobs that members would start in their next HA cycles as a result of `settings`.
     package func reactions(to settings: ClusterSettings) -> [String] {
-        let usual = Set(deeds)
+        let usual = Set(startedJobs)
         var other = self
         other.settings = settings
-        var lines = other.deeds.filter { !usual.contains($0) }.map { "\($0.member): \($0.reason.text($0.member))" }
+        var lines = other.startedJobs.filter { !usual.contains($0) }.map { "\($0.member): \($0.reason.text($0.member))" }
         if let leader, settings.isSynchronous {
             let standbys = with(settings).cluster.sync.standbys
             if standbys.isEmpty, settings.isSynchronousModeStrict {
@@ -49,9 +49,9 @@ extension LiveCluster {
         return lines
     }
 
-    private var deeds: [Rehearsal.Deed] {
-        var rehearsal = Rehearsal(self, .quick)
+    private var startedJobs: [WhatIfSimulation.StartedJob] {
+        var rehearsal = WhatIfSimulation(self, .quick)
         _ = rehearsal.run(for: settings.loopWait * 3, until: { _ in false })
-        return rehearsal.deeds
+        return rehearsal.startedJobs
     }
 }

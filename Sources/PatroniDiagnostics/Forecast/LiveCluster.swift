@@ -27,11 +27,11 @@ package struct LiveCluster: Sendable, Hashable {
     package var leader: MemberName? { cluster.leaderName }
 
     /// The members that did not respond. They might or might not be running.
-    package var silent: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
+    package var unreachableMembers: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
 
     /// The cluster with DCS data substituted for the unreachable members, for the case that only the observer's
     /// connection to them is broken.
-    package var hadAllAnswered: LiveCluster {
+    package var assumingAllReachable: LiveCluster {
         var copy = self
         for member in cluster.members where reports[member.name] == nil {
             copy.reports[member.name] = MemberReport(member)
@@ -45,7 +45,7 @@ package struct LiveCluster: Sendable, Hashable {
         copy.cluster.sync.standbys.removeAll { $0.matches(name) }
         let list = cluster.successors
         copy.cluster.successors = TakeoverList(
-            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silence, version: list.version)
+            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silenceTimeout, version: list.version)
         copy.reports[name] = nil
         return copy
     }
@@ -76,7 +76,7 @@ package struct MemberReport: Sendable, Hashable {
 
     /// Parses the response of `GET /patroni`. Returns nil if it is not a status page.
     package init?(statusPage page: JSON) {
-        guard let answer = PeerAnswer(statusPage: page), let state = page["state"]?.string else { return nil }
+        guard let answer = PeerResponse(statusPage: page), let state = page["state"]?.string else { return nil }
         let isStreaming = page["replication_state"]?.string == "streaming"
         self.init(
             server: Server(

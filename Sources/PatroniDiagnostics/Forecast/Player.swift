@@ -4,26 +4,26 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-struct Player {
+struct WhatIfMember {
     /// Whether the member is running and can reach the DCS and the other members.
-    enum Link { case whole, cutOff, dead }
+    enum Connectivity { case connected, isolated, dead }
 
     let name: MemberName
     let tags: Tags
-    var memory = Memory()
+    var memory = RuleMemory()
     var server: ServerStatus
     var directory: DataDirectory
     var watchdogProblem: String?
     var lease = LeaderLease()
-    var job: JobUnderway?
-    var jobEnds: Moment?
+    var job: RunningJob?
+    var jobEndTime: Moment?
     var lastClusterWithLeader: Cluster?
-    var link = Link.whole
-    var nextTurn: Moment
+    var connectivity = Connectivity.connected
+    var nextCycle: Moment
     /// Tracks the leader's heartbeats.
-    var silence = LeaderSilence()
+    var leaderMonitor = LeaderFailureDetector()
     /// The leader that the member considered unreachable at the last check.
-    var missed: MemberName?
+    var unreachableLeader: MemberName?
     var seal: Seal?
     /// The synchronous replication terms for its promotion, if they were fixed when it took the leader lock.
     var terms: Promotion.Terms?
@@ -32,19 +32,19 @@ struct Player {
     /// The reason with which the member's last HA cycle ended.
     var reason: Reason?
     /// Why the member was not promoted in its last HA cycle.
-    var obstacle: Obstacle?
+    var obstacle: PromotionObstacle?
     /// Whether PostgreSQL was running when the simulation began. Other servers are assumed to stay down, because their
     /// start might fail or take long.
-    let isSound: Bool
+    let wasRunningInitially: Bool
 
     init(_ member: Member, _ report: MemberReport?, _ identifier: SystemIdentifier?, at now: Moment) {
         name = member.name
         tags = member.tags
-        nextTurn = now
-        link = report == nil ? .dead : .whole
+        nextCycle = now
+        connectivity = report == nil ? .dead : .connected
         watchdogProblem = report?.hasWatchdogFailed == true ? "it says so itself" : nil
         server = report.map { $0.status } ?? .stopped
-        isSound = report?.position != nil
+        wasRunningInitially = report?.position != nil
         let isPrimary = server.isPrimary
         let hasData = report.map { $0.server != .withoutData } ?? true
         let control = identifier.map { identifier in
@@ -52,10 +52,10 @@ struct Player {
                 systemIdentifier: identifier, state: isPrimary ? .inProduction : .inArchiveRecovery,
                 timeline: report?.timeline, allowsRewind: true)
         }
-        directory = hasData ? control.map(DataDirectory.holds) ?? .empty : .empty
+        directory = hasData ? control.map(DataDirectory.initialized) ?? .empty : .empty
     }
 
-    var isThere: Bool { link == .whole }
+    var isConnected: Bool { connectivity == .connected }
     var position: LSN { server.running?.position ?? .zero }
 
     mutating func run(asPrimary: Bool, at position: LSN, on timeline: Timeline?) {
@@ -68,11 +68,11 @@ struct Player {
 
     /// Records a renewal of the leader lock that was sent at `now` and granted for `validity`.
     mutating func renewLease(for validity: Duration, at now: Moment, ttl: Duration) {
-        guard let request = lease.askForKey(at: now, me: name) else { return }
-        _ = lease.learn(.held(for: validity), of: request, ttl: ttl)
+        guard let request = lease.beginLockRequest(at: now, me: name) else { return }
+        _ = lease.record(.held(for: validity), for: request, ttl: ttl)
     }
 
-    mutating func leaveUpstream() {
+    mutating func disconnectUpstream() {
         guard case .running(var running) = server, var standby = running.standby else { return }
         standby.replicationState = nil
         running.recovery = .standby(standby)
@@ -80,9 +80,9 @@ struct Player {
     }
 
     /// The status that the member returns to other members.
-    var answer: PeerAnswer? {
-        guard isThere, let running = server.running else { return nil }
-        return PeerAnswer(
+    var statusResponse: PeerResponse? {
+        guard isConnected, let running = server.running else { return nil }
+        return PeerResponse(
             isInRecovery: !running.isPrimary, position: running.position, timeline: running.timeline, tags: tags,
             hasWatchdogFailed: watchdogProblem != nil, isReceiving: running.isStreaming)
     }
@@ -103,6 +103,6 @@ extension MemberReport {
         case .starting: return .starting
         case .stopped, .withoutData: return .stopped
         }
-        return .running(RunningServer(recovery: recovery, timeline: timeline, version: Player.version))
+        return .running(RunningServer(recovery: recovery, timeline: timeline, version: WhatIfMember.version))
     }
 }

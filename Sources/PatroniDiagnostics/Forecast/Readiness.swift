@@ -6,7 +6,7 @@ import PatroniSupport
 
 /// The acceptable cost of losing one member. A nil limit accepts whatever the cluster's settings allow, provided that
 /// the cluster recovers automatically.
-package struct Allowance: Sendable, Hashable {
+package struct FailureBudget: Sendable, Hashable {
     package var downtime: Duration?
     package var loss: ByteCount?
 
@@ -39,49 +39,49 @@ package struct Readiness: Sendable, Hashable {
     }
 
     package var findings: [Finding]
-    package var silent: [MemberName]
+    package var unreachableMembers: [MemberName]
     /// A problem that exists even without another failure.
-    package var trouble: Problem?
+    package var currentProblem: Problem?
     /// The slots that are missing or unusable on a member, so that their consumers could not continue there.
     package var slots: [Problem] = []
     package var verdict: Verdict
 
-    package init(_ live: LiveCluster, _ allowance: Allowance) {
-        silent = live.silent
-        let ifTheyLive = silent.isEmpty ? live : live.hadAllAnswered
+    package init(_ live: LiveCluster, _ budget: FailureBudget) {
+        unreachableMembers = live.unreachableMembers
+        let ifAllReachable = unreachableMembers.isEmpty ? live : live.assumingAllReachable
         findings = live.cluster.members.map { member in
-            Self.finding(.dies(member.name), member.name, live, ifTheyLive, allowance)
+            Self.finding(.failure(member.name), member.name, live, ifAllReachable, budget)
         }
         let verdicts = findings.map(\.verdict)
         verdict = verdicts.contains(.notReady) ? .notReady : verdicts.contains(.unknown) ? .unknown : .ready
         slots = Self.slotProblems(live)
         if !slots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
-            trouble = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
+            currentProblem = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
             verdict = .notReady
             return
         }
-        if silent.contains(leader) {
-            trouble = Problem(
+        if unreachableMembers.contains(leader) {
+            currentProblem = Problem(
                 text: "\(leader) leads and can't be asked", advice: "see whether its REST API can be reached from here")
             verdict = .unknown
         }
     }
 
     /// Applies the cluster's current health, which takes precedence over the forecasts.
-    package mutating func heed(_ headline: Headline) {
+    package mutating func apply(_ headline: Headline) {
         switch headline.level {
         case .good, .warning: return
         case .unknown: if verdict == .ready { verdict = .unknown }
-        case .bad: if trouble == nil { verdict = .notReady }
+        case .bad: if currentProblem == nil { verdict = .notReady }
         }
-        trouble = Problem(headline)
+        currentProblem = Problem(headline)
     }
 
     /// Creates the result for an unreachable DCS, based only on the members' responses.
-    package init(withoutStore headline: Headline) {
-        (findings, silent, verdict) = ([], [], .unknown)
-        trouble = Problem(headline)
+    package init(withoutDCS headline: Headline) {
+        (findings, unreachableMembers, verdict) = ([], [], .unknown)
+        currentProblem = Problem(headline)
     }
 
     private static func slotProblems(_ live: LiveCluster) -> [Problem] {
@@ -97,33 +97,33 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func finding(
-        _ event: WhatIf, _ name: MemberName, _ live: LiveCluster, _ ifTheyLive: LiveCluster, _ allowance: Allowance
+        _ event: WhatIf, _ name: MemberName, _ live: LiveCluster, _ ifAllReachable: LiveCluster, _ budget: FailureBudget
     ) -> Finding {
         let forecast = live.forecast(event)
-        let problems = problems(forecast, live, allowance)
-        if problems.isEmpty || ifTheyLive == live {
+        let problems = problems(forecast, live, budget)
+        if problems.isEmpty || ifAllReachable == live {
             return Finding(
                 member: name, forecast: forecast, verdict: problems.isEmpty ? .ready : .notReady, problems: problems)
         }
-        let isCertain = !self.problems(ifTheyLive.forecast(event), ifTheyLive, allowance).isEmpty
+        let isCertain = !self.problems(ifAllReachable.forecast(event), ifAllReachable, budget).isEmpty
         return Finding(
             member: name, forecast: forecast, verdict: isCertain ? .notReady : .unknown, problems: problems)
     }
 
-    private static func problems(_ forecast: Forecast, _ live: LiveCluster, _ allowance: Allowance) -> [Problem] {
+    private static func problems(_ forecast: Forecast, _ live: LiveCluster, _ budget: FailureBudget) -> [Problem] {
         var found: [Problem] = []
-        if let pause = forecast.longestPause {
-            if let most = allowance.downtime, pause > most {
+        if let pause = forecast.maximumDowntime {
+            if let most = budget.downtime, pause > most {
                 let span = Duration.zero...pause
                 found.append(
                     Problem(
-                        text: "nothing could be written for \(span.words), allowed are \(most.wholeSeconds) s",
-                        advice: adviceAboutTime(forecast, live)))
+                        text: "nothing could be written for \(span.formatted), allowed are \(most.wholeSeconds) s",
+                        advice: downtimeAdvice(forecast, live)))
             }
         } else {
-            found.append(standstill(forecast, live))
+            found.append(permanentOutageProblem(forecast, live))
         }
-        if case .unsent(_, let limit) = forecast.loss, let most = allowance.loss, limit > most {
+        if case .unsent(_, let limit) = forecast.loss, let most = budget.loss, limit > most {
             found.append(
                 Problem(
                     text: "up to \(limit) of acknowledged changes could be lost, allowed are \(most)",
@@ -133,7 +133,7 @@ package struct Readiness: Sendable, Hashable {
         return found
     }
 
-    private static func standstill(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
+    private static func permanentOutageProblem(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
         if live.settings.isPaused, forecast.leaders.isEmpty {
             return Problem(text: "nobody would be promoted in maintenance mode", advice: "patronictl resume ends it")
         }
@@ -142,18 +142,18 @@ package struct Readiness: Sendable, Hashable {
                 text: "every commit would wait, as no synchronous standby were left",
                 advice: "add a standby, or switch synchronous_mode_strict off")
         }
-        let obstacles = forecast.others.map(\.text).joined(separator: "; ")
+        let obstacles = forecast.ineligibleMembers.map(\.text).joined(separator: "; ")
         return Problem(
             text: "nobody could take over" + (obstacles.isEmpty ? "" : ": \(obstacles)"),
             advice: obstacles.isEmpty ? "add a standby" : "put that right, or add a standby that may lead")
     }
 
-    private static func adviceAboutTime(_ forecast: Forecast, _ live: LiveCluster) -> String {
+    private static func downtimeAdvice(_ forecast: Forecast, _ live: LiveCluster) -> String {
         guard forecast.leaders != [forecast.formerLeader] else {
             return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
         }
         switch live.cluster.reportedSealingObstacle(live.settings) {
-        case nil where live.settings.takeoverSilence > Heartbeat.promise: return "lower sealed_failover_silence"
+        case nil where live.settings.takeoverSilence > Heartbeat.promiseDuration: return "lower sealed_failover_silence"
         case nil: return "that is as quick as it gets"
         case .asynchronous?:
             return
@@ -167,33 +167,33 @@ extension Readiness {
     package var lines: [String] {
         var lines: [String] = []
         switch verdict {
-        case .ready: lines.append("Ready: any one member may be lost.\(price)")
+        case .ready: lines.append("Ready: any one member may be lost.\(worstCaseText)")
         case .notReady: lines.append("Not ready.")
         case .unknown: lines.append("Unknown.")
         }
-        if let trouble { lines += ["  \(trouble.text)", "    \(trouble.advice)"] }
+        if let currentProblem { lines += ["  \(currentProblem.text)", "    \(currentProblem.advice)"] }
         for problem in slots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
         for finding in findings where finding.verdict != .ready {
-            let doubt = finding.verdict == .unknown ? " (unless \(names) live)" : ""
+            let doubt = finding.verdict == .unknown ? " (unless \(unreachableNames) live)" : ""
             for problem in finding.problems {
                 lines += ["  If \(finding.member) died, \(problem.text)\(doubt)", "    \(problem.advice)"]
             }
         }
-        if !silent.isEmpty { lines.append("  \(names) can't be asked") }
+        if !unreachableMembers.isEmpty { lines.append("  \(unreachableNames) can't be asked") }
         return lines
     }
 
-    private var names: String { silent.map(\.text).joined(separator: ", ") }
+    private var unreachableNames: String { unreachableMembers.map(\.text).joined(separator: ", ") }
 
-    private var price: String {
-        guard let most = findings.compactMap(\.forecast.longestPause).max(), most > .zero else { return "" }
-        return " At worst nothing could be written for \((Duration.zero...most).words)."
+    private var worstCaseText: String {
+        guard let most = findings.compactMap(\.forecast.maximumDowntime).max(), most > .zero else { return "" }
+        return " At worst nothing could be written for \((Duration.zero...most).formatted)."
     }
 
     package var json: JSONObject {
         [
             "ready": verdict == .unknown ? .null : .bool(verdict == .ready),
-            "trouble": trouble.map(\.json) ?? .null, "silent": .array(silent.map { .string($0.text) }),
+            "trouble": currentProblem.map(\.json) ?? .null, "silent": .array(unreachableMembers.map { .string($0.text) }),
             "slots": .array(slots.map(\.json)),
             "members": .array(
                 findings.map { finding in
@@ -209,7 +209,7 @@ extension Readiness {
 
 extension Readiness.Problem {
     fileprivate init(_ headline: Headline) {
-        self.init(text: headline.says, advice: ([headline.todo] + headline.items).joined(separator: " "))
+        self.init(text: headline.message, advice: ([headline.advice] + headline.items).joined(separator: " "))
     }
 
     fileprivate var json: JSON { ["text": .string(text), "advice": .string(advice)] }

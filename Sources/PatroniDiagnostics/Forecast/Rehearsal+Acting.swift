@@ -4,141 +4,141 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-extension Rehearsal {
-    mutating func answer(_ question: Question, _ index: Int) -> Learned {
-        let me = players[index]
+extension WhatIfSimulation {
+    mutating func performQuery(_ question: FactRequest, _ index: Int) -> StepResult {
+        let me = members[index]
         switch question {
         case .statusOfPeers:
-            let others = Situation.others(
-                cluster: isStoreThere ? store : nil, last: me.lastClusterWithLeader, me: me.name,
+            let others = Situation.otherMembers(
+                cluster: isDCSAvailable ? dcs : nil, last: me.lastClusterWithLeader, me: me.name,
                 isFailsafe: settings.isFailsafeModeEnabled)
-            return .peers(others.map { PeerStatus(name: $0.name, answer: me.isThere ? self[$0.name]?.answer : nil) })
-        case .whoHears(let leader, let names):
-            return .hearing(names.filter { self[$0]?.isThere == true && self[leader]?.isThere == true })
-        case .upstream: return .upstream(.asWanted)
+            return .peers(others.map { PeerStatus(name: $0.name, response: me.isConnected ? self[$0.name]?.statusResponse : nil) })
+        case .leaderReachability(let leader, let names):
+            return .membersReachingLeader(names.filter { self[$0]?.isConnected == true && self[leader]?.isConnected == true })
+        case .upstream: return .upstream(.upToDate)
         case .liveness: return .liveness(.noSign)
-        case .failsafe(let circle, by: _): return askFailsafe(circle.keys.sorted(), index)
+        case .failsafe(let circle, by: _): return requestFailsafeConsent(circle.keys.sorted(), index)
         }
     }
 
-    private mutating func askFailsafe(_ circle: [MemberName], _ index: Int) -> Learned {
-        let asker = players[index]
-        let request = asker.lease.question(at: now)
+    private mutating func requestFailsafeConsent(_ circle: [MemberName], _ index: Int) -> StepResult {
+        let asker = members[index]
+        let request = asker.lease.makeRequest(at: now)
         let replies = circle.map { name in
-            FailsafeReply(name: name, answer: agreement(of: name, to: asker))
+            FailsafeReply(name: name, response: failsafeResponse(of: name, to: asker))
         }
-        let answers = FailsafeAnswers(replies)
-        return .failsafe(answers, players[index].lease.learn(answers, of: request, at: now, settings))
+        let answers = FailsafeResponses(replies)
+        return .failsafe(answers, members[index].lease.record(answers, for: request, at: now, settings))
     }
 
-    private mutating func agreement(of name: MemberName, to asker: Player) -> FailsafeReply.Answer {
-        guard asker.isThere, let index = players.firstIndex(where: { $0.name == name && $0.isThere }) else {
-            return .silent("no answer")
+    private mutating func failsafeResponse(of name: MemberName, to asker: WhatIfMember) -> FailsafeReply.Response {
+        guard asker.isConnected, let index = members.firstIndex(where: { $0.name == name && $0.isConnected }) else {
+            return .unreachable("no answer")
         }
-        let situation = Situation(observation(index), players[index].memory)
-        if let refusal = situation.failsafeRefusal(to: asker.name, isTakingTheKey: false) {
+        let situation = Situation(observation(index), members[index].memory)
+        if let refusal = situation.failsafeRefusal(to: asker.name, isAcquiringLock: false) {
             return .refused(refusal.text)
         }
-        players[index].lease.promise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
-        return .accepted(players[index].position, for: settings.ttl)
+        members[index].lease.recordPromise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
+        return .accepted(members[index].position, for: settings.ttl)
     }
 
-    mutating func perform(_ action: Action, _ index: Int) -> Learned {
-        let reachesStore = isStoreThere && players[index].isThere
+    mutating func perform(_ action: Action, _ index: Int) -> StepResult {
+        let reachesDCS = isDCSAvailable && members[index].isConnected
         switch action {
-        case .renewLeaderKey, .acquireLeaderKey, .takeOver, .reclaimLeaderKey: return leaderKey(action, index)
+        case .renewLeaderLock, .acquireLeaderLock, .takeOver, .reclaimLeaderLock: return performLockAction(action, index)
         case .begin(let job):
             begin(job, index)
             return .done(action)
         case .cancelJob:
-            players[index].jobEnds = nil
-            players[index].job = nil
+            members[index].jobEndTime = nil
+            members[index].job = nil
             return .ended(action, .cancelled)
         case .seal(let seal):
-            players[index].seal = seal
+            members[index].seal = seal
             return .done(action)
-        case .leaveUpstream:
-            players[index].leaveUpstream()
+        case .disconnectUpstream:
+            members[index].disconnectUpstream()
             return .done(action)
-        case .announce, .assume, .recordHistory, .resumeReplay: return .done(action)
-        case .releaseLeaderKey: release(index)
-        case .clearFailoverRequest: if reachesStore { store.failover = nil }
+        case .announce, .assumeInitialRole, .recordHistory, .resumeReplay: return .done(action)
+        case .releaseLeaderLock: release(index)
+        case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
         case .claimInitialize, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys: break
         }
-        return .written(action, reachesStore ? .written(nil) : .unknown(Self.silence))
+        return .written(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
     }
 
-    private mutating func leaderKey(_ action: Action, _ index: Int) -> Learned {
-        let me = players[index].name
-        guard let request = players[index].lease.askForKey(at: now, me: me) else {
-            return .leaderKey(action, .lostTo(players[index].lease.promisedLeader(at: now, me: me)), .none)
+    private mutating func performLockAction(_ action: Action, _ index: Int) -> StepResult {
+        let me = members[index].name
+        guard let request = members[index].lease.beginLockRequest(at: now, me: me) else {
+            return .leaderLock(action, .lostTo(members[index].lease.promisedLeader(at: now, me: me)), .none)
         }
         let response = requestLeaderLock(action, index)
-        let outcome = players[index].lease.learn(response, of: request, ttl: settings.ttl)
-        return .leaderKey(action, outcome ?? .lostTo(nil), players[index].lease.claim)
+        let outcome = members[index].lease.record(response, for: request, ttl: settings.ttl)
+        return .leaderLock(action, outcome ?? .lostTo(nil), members[index].lease.claim)
     }
 
     /// Applies a request for the leader lock to the model of the DCS, and returns the response.
-    private mutating func requestLeaderLock(_ action: Action, _ index: Int) -> LeaderKeyAnswer {
-        guard isStoreThere, players[index].isThere else { return .unknown(Self.silence) }
-        let me = players[index].name
-        let isFree = store.isUnlocked && action == .acquireLeaderKey || action == .takeOver
-        guard isFree || store.leader?.name == me else { return .lostTo(store.leader?.name) }
-        if action == .takeOver, list.key == .sync { takeSync(index) }
-        if action != .renewLeaderKey { store.successors = .noSuccessors }
-        store.leader = Leader(name: me)
-        keyEnds = now + settings.ttl
+    private mutating func requestLeaderLock(_ action: Action, _ index: Int) -> LeaderLockResponse {
+        guard isDCSAvailable, members[index].isConnected else { return .unknown(Self.outageError) }
+        let me = members[index].name
+        let isFree = dcs.isUnlocked && action == .acquireLeaderLock || action == .takeOver
+        guard isFree || dcs.leader?.name == me else { return .lostTo(dcs.leader?.name) }
+        if action == .takeOver, takeoverList.key == .sync { takeOverSync(index) }
+        if action != .renewLeaderLock { dcs.successors = .noSuccessors }
+        dcs.leader = Leader(name: me)
+        lockExpiry = now + settings.ttl
         return .held(for: settings.ttl)
     }
 
     /// Writes the new leader and the sealed standbys to `/sync`.
-    private mutating func takeSync(_ index: Int) {
-        let me = players[index].name
+    private mutating func takeOverSync(_ index: Int) {
+        let me = members[index].name
         let terms = Promotion.Terms(
-            me: me, settings: settings, sync: store.syncOfSealed(and: me), canWaitForAny: true)
-        players[index].terms = terms
-        store.sync = terms.nextSync
-        store.sync.version = newVersion()
+            me: me, settings: settings, sync: dcs.sealedSyncState(including: me), canWaitForAny: true)
+        members[index].terms = terms
+        dcs.sync = terms.nextSync
+        dcs.sync.version = newVersion()
     }
 
     private mutating func release(_ index: Int) {
-        players[index].lease.giveUp()
-        if isStoreThere, players[index].isThere, store.leader?.name == players[index].name { free(after: pace.turn) }
+        members[index].lease.giveUp()
+        if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name { removeLeaderLock(after: pace.cycle) }
     }
 
     // MARK: Jobs
 
     private mutating func begin(_ job: Job, _ index: Int) {
-        players[index].job = JobUnderway(job: job, since: now)
-        players[index].jobEnds =
+        members[index].job = RunningJob(job: job, since: now)
+        members[index].jobEndTime =
             switch job {
             case .promote: now + pace.promotion
-            case .demote, .start, .restart, .follow, .checkDivergence: players[index].isSound ? now + pace.stop : nil
+            case .demote, .start, .restart, .follow, .checkDivergence: members[index].wasRunningInitially ? now + pace.stop : nil
             // Cloning and rewinding can take very long, so they never finish in a simulation.
             default: nil
             }
     }
 
     mutating func endJob(_ index: Int) {
-        guard let job = players[index].job?.job, let end = players[index].jobEnds, now >= end else { return }
-        players[index].job = nil
-        players[index].jobEnds = nil
-        players[index].nextTurn = now
+        guard let job = members[index].job?.job, let end = members[index].jobEndTime, now >= end else { return }
+        members[index].job = nil
+        members[index].jobEndTime = nil
+        members[index].nextCycle = now
         let outcome = self.end(job, index)
-        players[index].memory.ended(job, outcome, at: now, settings: settings)
+        members[index].memory.recordJobEnd(job, outcome, at: now, settings: settings)
     }
 
     private mutating func end(_ job: Job, _ index: Int) -> JobOutcome {
-        let (position, timeline) = (players[index].position, players[index].server.running?.timeline)
+        let (position, timeline) = (members[index].position, members[index].server.running?.timeline)
         switch job {
         case .promote:
             if settings.isSynchronous { beginSynchronous(index) }
-            players[index].run(asPrimary: true, at: position, on: timeline?.next)
+            members[index].run(asPrimary: true, at: position, on: timeline?.next)
         case .demote(let demotion): stop(demotion, index)
         case .start(let mode):
-            let control = if case .holds(let control) = players[index].directory { control } else { ControlData?.none }
-            let last = store.status.position ?? .zero
-            players[index].run(
+            let control = if case .initialized(let control) = members[index].directory { control } else { ControlData?.none }
+            let last = dcs.status.position ?? .zero
+            members[index].run(
                 asPrimary: mode == .primary, at: max(position, last), on: timeline ?? control?.timeline)
         case .checkDivergence: return .divergence(.none)
         default: break
@@ -148,45 +148,45 @@ extension Rehearsal {
 
     /// Determines when the first commit succeeds, given the standbys that `/sync` requires.
     private mutating func beginSynchronous(_ index: Int) {
-        let me = players[index].name
+        let me = members[index].name
         let terms =
-            players[index].terms
-            ?? Promotion.Terms(me: me, settings: settings, sync: store.sync, canWaitForAny: true)
-        if players[index].terms == nil {
-            store.sync = terms.nextSync
-            store.sync.version = newVersion()
+            members[index].terms
+            ?? Promotion.Terms(me: me, settings: settings, sync: dcs.sync, canWaitForAny: true)
+        if members[index].terms == nil {
+            dcs.sync = terms.nextSync
+            dcs.sync.version = newVersion()
         }
         let names = terms.names
-        let needed = names.hasAnybody ? 1 : names.count
+        let needed = names.hasWildcard ? 1 : names.count
         if needed == 0 { return }
-        let confirming = players.count { player in
-            player.isThere && player.name != me && player.server.running != nil && player.tags.maySync
-                && (names.hasAnybody || names.names.contains { $0.matches(player.name) })
+        let confirming = members.count { player in
+            player.isConnected && player.name != me && player.server.running != nil && player.tags.canBeSynchronous
+                && (names.hasWildcard || names.names.contains { $0.matches(player.name) })
         }
         if confirming >= needed {
-            players[index].commitsFrom = now + pace.following
+            members[index].commitsFrom = now + pace.reconnection
         } else {
             // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least
             // one.
-            let patience = pace == .quick ? Duration.zero : settings.loopWait
-            players[index].commitsFrom =
-                settings.isSynchronousModeStrict ? nil : now + patience + pace.following
+            let delay = pace == .quick ? Duration.zero : settings.loopWait
+            members[index].commitsFrom =
+                settings.isSynchronousModeStrict ? nil : now + delay + pace.reconnection
         }
     }
 
     private mutating func stop(_ demotion: Demotion, _ index: Int) {
-        let position = players[index].position
-        players[index].server = .stopped
-        stoppedWriting = now
+        let position = members[index].position
+        members[index].server = .stopped
+        writesStoppedAt = now
         // Streaming replicas receive all WAL before the leader lock is released.
         if case .graceful = demotion {
-            for other in players.indices where players[other].server.running?.isStreaming == true {
-                players[other].run(asPrimary: false, at: position, on: players[other].server.running?.timeline)
+            for other in members.indices where members[other].server.running?.isStreaming == true {
+                members[other].run(asPrimary: false, at: position, on: members[other].server.running?.timeline)
             }
         }
         switch demotion {
         case .graceful, .immediate: release(index)
-        case .offline, .immediateWithoutKey, .toStandbyCluster: players[index].lease.giveUp()
+        case .offline, .immediateWithoutLock, .toStandbyCluster: members[index].lease.giveUp()
         }
     }
 }

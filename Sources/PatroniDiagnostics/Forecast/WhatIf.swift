@@ -4,18 +4,18 @@ import PatroniClusterModel
 
 package enum WhatIf: Sendable, Hashable {
     /// The member's host fails, including its agent and PostgreSQL.
-    case dies(MemberName)
+    case failure(MemberName)
     /// The member keeps running but can reach neither the DCS nor the other members.
-    case isCutOff(MemberName)
-    case storeIsGone
+    case partition(MemberName)
+    case dcsOutage
     /// A switchover to the given member, or to the best candidate if it is nil.
     case switchover(to: MemberName?)
 
     package var text: String {
         switch self {
-        case .dies(let name): "\(name) dies"
-        case .isCutOff(let name): "\(name) is cut off"
-        case .storeIsGone: "the store is gone"
+        case .failure(let name): "\(name) dies"
+        case .partition(let name): "\(name) is cut off"
+        case .dcsOutage: "the store is gone"
         case .switchover(let name): name.map { "switchover to \($0)" } ?? "switchover"
         }
     }

@@ -7,91 +7,91 @@ import PatroniSupport
 /// Every member runs this monitor, but only the leader sends notifications. A new leader therefore does not repeat what
 /// its predecessor reported. A newly started agent has no such state, so it reports ongoing problems again when it
 /// becomes the leader.
-package struct ClusterWatch: Sendable, Hashable {
-    private struct Trouble: Sendable, Hashable {
+package struct ClusterEventMonitor: Sendable, Hashable {
+    private struct OngoingProblem: Sendable, Hashable {
         var since: Moment
-        var isTold = false
+        var isReported = false
     }
 
     private var leader: MemberName?
     private var members: Set<MemberName> = []
-    private var troubled: [MemberName: Trouble] = [:]
-    private var alone: Trouble?
+    private var memberProblems: [MemberName: OngoingProblem] = [:]
+    private var redundancyProblem: OngoingProblem?
     /// Set while writes on the leader are blocked. Only the leader itself checks this.
-    private var blocked: Trouble?
+    private var writeProblem: OngoingProblem?
 
     package init() {}
 
     /// How long a problem must last before it is reported, so that a restart, a switchover or a lost packet does not
     /// alert an operator.
-    package static func patience(_ settings: ClusterSettings) -> Duration { settings.ttl * 2 }
+    package static func reportDelay(_ settings: ClusterSettings) -> Duration { settings.ttl * 2 }
 
     /// Returns the notifications for changes since the last check. Problems are not reported in maintenance mode,
     /// because an operator is already involved.
-    package mutating func look(at cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [Notice] {
+    package mutating func check(_ cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [Notice] {
         guard let leading = cluster.leaderMember, !cluster.isUnlocked,
             leading.role == .primary || leading.role == .standbyLeader
         else { return [] }
         var notices: [Notice] = []
         if let leader, leader != leading.name {
             notices.append(Notice(.leaderChanged, leading.name, "\(leading.name) leads after \(leader)"))
-            blocked = nil
+            writeProblem = nil
         }
         leader = leading.name
         members.formUnion(cluster.members.map(\.name))
         if settings.isPaused {
-            troubled = troubled.filter(\.value.isTold)
-            if alone?.isTold == false { alone = nil }
-            if blocked?.isTold == false { blocked = nil }
+            memberProblems = memberProblems.filter(\.value.isReported)
+            if redundancyProblem?.isReported == false { redundancyProblem = nil }
+            if writeProblem?.isReported == false { writeProblem = nil }
             return notices
         }
-        let patience = Self.patience(settings)
+        let delay = Self.reportDelay(settings)
         for name in members.sorted() {
             let problem = name == leading.name ? nil : Self.problem(name, cluster)
-            notices += note(problem, of: name, at: now, patience)
+            notices += track(problem, of: name, at: now, delay)
         }
-        notices += noteSuccessors(of: leading.name, cluster, settings, at: now, patience)
+        notices += checkRedundancy(of: leading.name, cluster, settings, at: now, delay)
         return notices
     }
 
     /// Whether writes are blocked, in which case they should be probed again soon.
-    package var seesBlockedWrites: Bool { blocked != nil }
+    package var areWritesBlocked: Bool { writeProblem != nil }
 
     /// Returns the notifications for changes since the leader's last write probe.
-    package mutating func look(
-        at writes: WriteReport, of leader: MemberName, _ settings: ClusterSettings, at now: Moment
+    package mutating func check(
+        _ writes: WriteReport, of leader: MemberName, _ settings: ClusterSettings, at now: Moment
     ) -> [Notice] {
         // An unknown result neither starts nor ends a problem.
         guard !settings.isPaused, let isBlocked = writes.isBlocked else { return [] }
         guard isBlocked else {
-            defer { blocked = nil }
-            return blocked?.isTold == true
+            defer { writeProblem = nil }
+            return writeProblem?.isReported == true
                 ? [Notice(.writesWorkAgain, leader, "writes on \(leader) get through again")] : []
         }
-        let trouble = blocked ?? Trouble(since: now)
-        blocked = trouble
-        if trouble.isTold || now - trouble.since < Self.patience(settings) { return [] }
-        blocked?.isTold = true
+        let trouble = writeProblem ?? OngoingProblem(since: now)
+        writeProblem = trouble
+        if trouble.isReported || now - trouble.since < Self.reportDelay(settings) { return [] }
+        writeProblem?.isReported = true
         let why = writes.obstacle.map { ": \($0)" } ?? ""
         return [Notice(.writesBlocked, leader, "writes on \(leader) don't get through\(why)")]
     }
 
-    private mutating func note(
-        _ problem: String?, of name: MemberName, at now: Moment, _ patience: Duration
+    private mutating func track(
+        _ problem: String?, of name: MemberName, at now: Moment, _ delay: Duration
     ) -> [Notice] {
         guard let problem else {
-            guard let trouble = troubled.removeValue(forKey: name), trouble.isTold else { return [] }
+            guard let trouble = memberProblems.removeValue(forKey: name), trouble.isReported else { return [] }
             return [Notice(.memberFollowsAgain, name, "\(name) is in order again")]
         }
-        let trouble = troubled[name] ?? Trouble(since: now)
-        troubled[name] = trouble
-        if trouble.isTold || now - trouble.since < patience { return [] }
-        troubled[name]?.isTold = true
+        let trouble = memberProblems[name] ?? OngoingProblem(since: now)
+        memberProblems[name] = trouble
+        if trouble.isReported || now - trouble.since < delay { return [] }
+        memberProblems[name]?.isReported = true
         return [Notice(.memberCannotFollow, name, "\(name) \(problem)")]
     }
 
-    private mutating func noteSuccessors(
-        of leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings, at now: Moment, _ patience: Duration
+    private mutating func checkRedundancy(
+        of leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings, at now: Moment, _ delay: Duration
     ) -> [Notice] {
         // A single-member cluster never had redundancy to lose.
         if members.count < 2 { return [] }
@@ -101,14 +101,14 @@ package struct ClusterWatch: Sendable, Hashable {
                 && candidacy.obstacle(for: member.name, member.tags) == nil
         }
         if isReplaceable {
-            defer { alone = nil }
-            return alone?.isTold == true
+            defer { redundancyProblem = nil }
+            return redundancyProblem?.isReported == true
                 ? [Notice(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")] : []
         }
-        let trouble = alone ?? Trouble(since: now)
-        alone = trouble
-        if trouble.isTold || now - trouble.since < patience { return [] }
-        alone?.isTold = true
+        let trouble = redundancyProblem ?? OngoingProblem(since: now)
+        redundancyProblem = trouble
+        if trouble.isReported || now - trouble.since < delay { return [] }
+        redundancyProblem?.isReported = true
         return [Notice(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
     }
 

@@ -24,7 +24,7 @@ package struct Notice: Sendable, Hashable {
     /// A one-sentence message without a full stop.
     package var text: String
     /// The events that led to this, one per line.
-    package var why: [String] = []
+    package var details: [String] = []
 
     package init(_ event: Event, _ member: MemberName, _ text: String) {
         self.event = event
@@ -37,7 +37,7 @@ package struct Notice: Sendable, Hashable {
             // Chat services read only the `text` field.
             "text": .string("\(scope): \(text)"), "event": .string(event.rawValue), "cluster": .string(scope),
             "member": .string(member.text), "from": .string(sender.text), "at": .string(time.iso8601()),
-            "why": .array(why.map(JSON.string)),
+            "why": .array(details.map(JSON.string)),
         ]
     }
 }

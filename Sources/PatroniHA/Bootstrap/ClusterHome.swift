@@ -5,7 +5,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A DCS location, other than the configured one, that might contain the cluster's keys.
-package struct OtherPlace: Sendable, Hashable {
+package struct AlternateLocation: Sendable, Hashable {
     /// How this location differs from the configured one.
     package enum Kind: Sendable, Hashable {
         /// The same DCS, without the configured Citus group.
@@ -13,15 +13,15 @@ package struct OtherPlace: Sendable, Hashable {
         /// The same DCS, in a Citus group, although none is configured.
         case group(Int)
         /// Kubernetes, with the other value of `kubernetes.use_endpoints`.
-        case otherObjects
+        case otherKubernetesObjects
         /// Another DCS section of the configuration.
-        case store(String, inUse: String)
+        case dcs(String, inUse: String)
     }
 
     package enum Finding: Sendable, Hashable {
         case cluster(Cluster)
         /// The location is unreachable, so it might or might not contain the cluster.
-        case silent(StoreFailure)
+        case unreachable(DCSError)
     }
 
     package var kind: Kind
@@ -38,34 +38,34 @@ package struct OtherPlace: Sendable, Hashable {
 
 /// The location of the cluster that this member's data belongs to. Members that use different leader keys would each
 /// elect a primary.
-package enum ClusterHome: Sendable, Hashable {
+package enum ClusterLocation: Sendable, Hashable {
     /// No other location contains the cluster.
     case here
     /// The keys are still at another location, and an operator is moving the cluster here in maintenance mode.
-    case moved(from: OtherPlace)
-    case elsewhere(OtherPlace)
+    case moved(from: AlternateLocation)
+    case elsewhere(AlternateLocation)
     /// A location could not be queried.
-    case unknown(OtherPlace, StoreFailure)
+    case unknown(AlternateLocation, DCSError)
 
     /// Whether the check is necessary. It is skipped if the cluster has an `initialize` key or a leader.
-    package static func isInQuestion(_ cluster: Cluster) -> Bool {
+    package static func needsCheck(_ cluster: Cluster) -> Bool {
         cluster.initialize == .absent && cluster.isUnlocked
     }
 
     /// Locates the cluster, given the results from all other locations. An operator can move a cluster in maintenance
     /// mode, because no member is promoted then. A location that other members still use remains the cluster's
     /// location.
-    package static func find(_ directory: DataDirectory, _ places: [OtherPlace], me: MemberName) -> ClusterHome {
-        var home = ClusterHome.here
-        for place in places {
-            switch place.finding {
-            case .silent(let failure): if home == .here { home = .unknown(place, failure) }
+    package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName) -> ClusterLocation {
+        var home = ClusterLocation.here
+        for location in locations {
+            switch location.finding {
+            case .unreachable(let failure): if home == .here { home = .unknown(location, failure) }
             case .cluster(let cluster):
-                guard isOfOurs(cluster, directory) else { continue }
-                let isPaused = cluster.configuration?.values["pause"].flatMap(Tags.truth) ?? false
+                guard isOwnCluster(cluster, directory) else { continue }
+                let isPaused = cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) ?? false
                 let isLeft = cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
-                if !isPaused || !isLeft { return .elsewhere(place) }
-                home = .moved(from: place)
+                if !isPaused || !isLeft { return .elsewhere(location) }
+                home = .moved(from: location)
             }
         }
         return home
@@ -73,9 +73,9 @@ package enum ClusterHome: Sendable, Hashable {
 
     /// Whether this member belongs to `cluster`. Existing data is matched by system identifier. A member without data
     /// matches any initialized cluster, because it would otherwise create a second one with the same name.
-    private static func isOfOurs(_ cluster: Cluster, _ directory: DataDirectory) -> Bool {
+    private static func isOwnCluster(_ cluster: Cluster, _ directory: DataDirectory) -> Bool {
         switch directory {
-        case .holds(let control): cluster.initialize.identifier == control.systemIdentifier
+        case .initialized(let control): cluster.initialize.identifier == control.systemIdentifier
         case .empty: cluster.initialize != .absent
         // A member with unreadable data neither bootstraps a cluster nor becomes its leader.
         case .inaccessible, .unreadable: false
@@ -84,7 +84,7 @@ package enum ClusterHome: Sendable, Hashable {
 
     /// Returns a message if all members have lost their data, in which case they would wait for each other forever.
     /// `name` is the cluster's name in `patronictl`.
-    package static func lostData(_ cluster: Cluster, name: String, me: MemberName) -> String? {
+    package static func lostDataMessage(_ cluster: Cluster, name: String, me: MemberName) -> String? {
         guard case .done(let identifier) = cluster.initialize, cluster.isUnlocked,
             cluster.members.allSatisfy({ $0.name == me || $0.role == .uninitialized || $0.role == nil })
         else { return nil }
@@ -94,46 +94,46 @@ package enum ClusterHome: Sendable, Hashable {
     }
 }
 
-extension ClusterHome {
+extension ClusterLocation {
     /// Returns the message for the operator, or nil if there is nothing to report. `here` describes the configured
     /// location.
     package func text(_ directory: DataDirectory, here: String) -> String? {
         switch self {
         case .here: return nil
-        case .moved(let place):
+        case .moved(let location):
             return
-                "the cluster moves from \(place.name) to \(here), in maintenance mode; members that are started with the old "
+                "the cluster moves from \(location.name) to \(here), in maintenance mode; members that are started with the old "
                 + "configuration would not see it"
-        case .unknown(let place, let failure):
+        case .unknown(let location, let failure):
             return
-                "there is no cluster yet in \(here), and \(place.name) can't say whether it is there: \(failure). Waiting for an "
-                + "answer, as each place would have a primary of its own; \(Self.way(out: place.kind))"
-        case .elsewhere(let place):
+                "there is no cluster yet in \(here), and \(location.name) can't say whether it is there: \(failure). Waiting for an "
+                + "answer, as each place would have a primary of its own; \(Self.workaround(for: location.kind))"
+        case .elsewhere(let location):
             let what =
-                if case .holds(let control) = directory {
-                    "this server's data belong to a cluster (system \(control.systemIdentifier)) that is in \(place.name)"
+                if case .initialized(let control) = directory {
+                    "this server's data belong to a cluster (system \(control.systemIdentifier)) that is in \(location.name)"
                 } else {
-                    "a cluster of this name is in \(place.name)"
+                    "a cluster of this name is in \(location.name)"
                 }
             return
                 "\(what). The configuration names \(here), where there is none: with one there, too, there would be two "
-                + "primaries. To stay in the cluster, \(Self.remedy(place.kind)). To move it, do so in maintenance mode (patronictl "
+                + "primaries. To stay in the cluster, \(Self.remedy(location.kind)). To move it, do so in maintenance mode (patronictl "
                 + "pause), with all its members stopped; what is left of an old one goes by \"patronictl remove\""
         }
     }
 
-    private static func remedy(_ kind: OtherPlace.Kind) -> String {
+    private static func remedy(_ kind: AlternateLocation.Kind) -> String {
         switch kind {
         case .withoutGroup:
             "take citus.group and citus.database out of the configuration (earlier versions took no notice of them)"
         case .group(let number): "set citus.group (\(number)?) and citus.database as its other members have them"
-        case .otherObjects: "set kubernetes.use_endpoints as its other members have it"
-        case .store(let other, let used): "take the section \(used) out of the configuration, so that \(other) is used"
+        case .otherKubernetesObjects: "set kubernetes.use_endpoints as its other members have it"
+        case .dcs(let other, let used): "take the section \(used) out of the configuration, so that \(other) is used"
         }
     }
 
-    private static func way(out kind: OtherPlace.Kind) -> String {
-        if case .store(let other, _) = kind {
+    private static func workaround(for kind: AlternateLocation.Kind) -> String {
+        if case .dcs(let other, _) = kind {
             "if \(other) is not the cluster's store, take that section out of the configuration"
         } else {
             "it is the same store"

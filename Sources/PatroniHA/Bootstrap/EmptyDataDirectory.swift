@@ -7,41 +7,41 @@ enum EmptyDataDirectory {
         "empty-data-directory", "The data directory is empty, unreadable or out of reach.",
         when: { $0.control == nil && ($0.server == .stopped || $0.observation.directory == .empty) },
         [
-            Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") { now in
-                now.isPaused && now.server != .stopped ? .settled(.directoryVanished, again: .seconds(1)) : nil
+            Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") { situation in
+                situation.isPaused && situation.server != .stopped ? .settled(.directoryVanished, again: .seconds(1)) : nil
             },
             Rule("vanished", "The files are gone under a running server: nothing it accepts now will survive (HA-028).")
-            { now in
-                guard now.server != .stopped else { return nil }
-                let mode: Demotion = now.holdsLeaderKey ? .immediate : .immediateWithoutKey
+            { situation in
+                guard situation.server != .stopped else { return nil }
+                let mode: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
                 return .act(.begin(.demote(mode)), because: .directoryVanished)
             },
-            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") { now in
-                guard now.holdsLeaderKey, !now.did(.releaseLeaderKey) else { return nil }
-                return .act(.releaseLeaderKey, because: .releasedWithoutData(now.observation.directory))
+            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") { situation in
+                guard situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock) else { return nil }
+                return .act(.releaseLeaderLock, because: .releasedWithoutData(situation.observation.directory))
             },
-            Rule("released", "The next turn sees who leads.") { now in
-                now.did(.releaseLeaderKey)
-                    ? .settled(.releasedWithoutData(now.observation.directory), again: .seconds(1)) : nil
+            Rule("released", "The next turn sees who leads.") { situation in
+                situation.hasPerformed(.releaseLeaderLock)
+                    ? .settled(.releasedWithoutData(situation.observation.directory), again: .seconds(1)) : nil
             },
-            Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") { now in
-                guard case .inaccessible(let why) = now.observation.directory else { return nil }
+            Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") { situation in
+                guard case .inaccessible(let why) = situation.observation.directory else { return nil }
                 return .settled(.directoryInaccessible(why))
             },
             Rule(
                 "unreadable",
                 "Files are there, and may be data: only the operator may throw them away (HA-029)."
-            ) { now in
-                guard case .unreadable(let why) = now.observation.directory else { return nil }
+            ) { situation in
+                guard case .unreadable(let why) = situation.observation.directory else { return nil }
                 return .settled(.directoryUnreadable(why))
             },
-            Rule("paused", "In maintenance mode nothing is created.") { now in
-                now.isPaused ? .settled(.emptyWhilePaused) : nil
+            Rule("paused", "In maintenance mode nothing is created.") { situation in
+                situation.isPaused ? .settled(.emptyWhilePaused) : nil
             },
-            Rule("claim-answered", "The race for the initialize key is decided (HA-046).") { now in
-                switch now.facts.claim {
+            Rule("claim-answered", "The race for the initialize key is decided (HA-046).") { situation in
+                switch situation.facts.initializeClaim {
                 case nil: nil
-                case .written where now.isStandbyCluster:
+                case .written where situation.isStandbyCluster:
                     .act(.begin(.bootstrapStandbyLeader), because: .bootstrappingStandbyLeader)
                 case .written: .act(.begin(.bootstrap), because: .bootstrapping)
                 case .conflict: .settled(.lostInitializeRace, again: .seconds(1))
@@ -50,43 +50,43 @@ enum EmptyDataDirectory {
             },
             Rule("create-without-watchdog", "Who may not lead creates no cluster: its first member leads it (HA-298).")
             {
-                now in
-                guard now.isUnlocked, now.cluster?.initialize == .absent, now.observation.mayBootstrap,
-                    let why = now.watchdogProblem
+                situation in
+                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.observation.mayBootstrap,
+                    let why = situation.watchdogProblem
                 else { return nil }
                 return .settled(.withoutWatchdog(why), again: .seconds(1))
             },
-            Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { now in
-                guard now.isUnlocked, now.cluster?.initialize == .absent, now.mayLead, now.observation.mayBootstrap
+            Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { situation in
+                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion, situation.observation.mayBootstrap
                 else { return nil }
                 return .act(.claimInitialize, because: .bootstrapping)
             },
-            Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") { now in
-                guard let failure = now.memory.cloneFailure, let left = now.backoff(failure) else { return nil }
-                return .settled(.cloneFailed(failure.why), again: left)
+            Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") { situation in
+                guard let failure = situation.memory.cloneFailure, let left = situation.backoff(failure) else { return nil }
+                return .settled(.cloneFailed(failure.reason), again: left)
             },
-            Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { now in
-                guard let leader = now.cluster?.leaderMember, leader.name != now.me, leader.connectionURL != nil else {
+            Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { situation in
+                guard let leader = situation.cluster?.leaderMember, leader.name != situation.me, leader.connectionURL != nil else {
                     return nil
                 }
                 // After a failed attempt, clone from the leader itself.
                 let source =
-                    now.memory.cloneFailure == nil ? cloneSource(now, leader: leader.name) : .leader(leader.name)
+                    situation.memory.cloneFailure == nil ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
                 return .act(.begin(.clone(from: source)), because: .cloning(source))
             },
-            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") { now in
-                guard now.observation.mayCloneWithoutLeader, now.cluster?.initialize != .inProgress else { return nil }
+            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") { situation in
+                guard situation.observation.mayCloneWithoutLeader, situation.cluster?.initialize != .inProgress else { return nil }
                 return .act(.begin(.clone(from: .noLeader)), because: .cloning(.noLeader))
             },
-            Rule("wait-for-a-leader", "There will be a leader to copy from.") { now in
+            Rule("wait-for-a-leader", "There will be a leader to copy from.") { situation in
                 let reason: Reason =
-                    now.isStandbyCluster ? .waitingForStandbyLeaderToBootstrap : .waitingForLeaderToBootstrap
+                    situation.isStandbyCluster ? .waitingForStandbyLeaderToBootstrap : .waitingForLeaderToBootstrap
                 return .settled(reason, again: .seconds(1))
             },
         ])
 
-    static func cloneSource(_ now: Situation, leader: MemberName) -> CloneSource {
-        now.cluster?.cloneSource(for: now.me, leader: leader) ?? .leader(leader)
+    static func cloneSource(_ situation: Situation, leader: MemberName) -> CloneSource {
+        situation.cluster?.cloneSource(for: situation.me, leader: leader) ?? .leader(leader)
     }
 }
 

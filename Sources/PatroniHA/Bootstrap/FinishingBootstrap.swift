@@ -5,12 +5,12 @@ import PatroniClusterModel
 enum FinishingBootstrap {
     static let table = RuleTable(
         "finishing-bootstrap", "Our own attempt to create the cluster has ended.",
-        when: { $0.memory.bootstrap != .notOurs && $0.job == nil },
+        when: { $0.memory.bootstrap != .inactive && $0.job == nil },
         [
-            Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { now in
-                guard case .failed(let why) = now.memory.bootstrap else { return nil }
-                let isOurs = now.cluster?.initialize == .inProgress
-                if isOurs, !now.did(.cancelInitialize) {
+            Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { situation in
+                guard case .failed(let why) = situation.memory.bootstrap else { return nil }
+                let isOurs = situation.cluster?.initialize == .inProgress
+                if isOurs, !situation.hasPerformed(.cancelInitialize) {
                     return .act(.cancelInitialize, because: .bootstrapFailed(why))
                 }
                 return .halt(.bootstrapFailed(why))
@@ -18,49 +18,49 @@ enum FinishingBootstrap {
             Rule(
                 "another-cluster",
                 "Another member's data has become the cluster while we created ours: theirs counts (HA-030)."
-            ) { now in
-                guard let own = now.systemIdentifier, let cluster = now.cluster?.initialize.identifier, own != cluster
+            ) { situation in
+                guard let own = situation.systemIdentifier, let cluster = situation.cluster?.initialize.identifier, own != cluster
                 else { return nil }
                 return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
             Rule("identify", "The cluster's identity comes first: from now on no other member initialises it (HA-054).")
             {
-                now in
-                guard now.memory.bootstrap == .finished, let own = now.systemIdentifier,
-                    now.cluster?.initialize.identifier != own, !now.did(.writeInitialize(own))
+                situation in
+                guard situation.memory.bootstrap == .finished, let own = situation.systemIdentifier,
+                    situation.cluster?.initialize.identifier != own, !situation.hasPerformed(.writeInitialize(own))
                 else { return nil }
                 return .act(.writeInitialize(own), because: .finishingBootstrap)
             },
-            Rule("configure", "Members that come later find their settings in the store.") { now in
-                guard now.memory.bootstrap == .finished, now.cluster?.configuration == nil,
-                    !now.did(.restoreConfiguration)
+            Rule("configure", "Members that come later find their settings in the store.") { situation in
+                guard situation.memory.bootstrap == .finished, situation.cluster?.configuration == nil,
+                    !situation.hasPerformed(.restoreConfiguration)
                 else { return nil }
                 return .act(.restoreConfiguration, because: .finishingBootstrap)
             },
-            Rule("lead", "The key is taken only at the very end (HA-058).") { now in
-                guard now.memory.bootstrap == .finished, !now.holdsLeaderKey, now.facts.acquisition == nil else {
+            Rule("lead", "The key is taken only at the very end (HA-058).") { situation in
+                guard situation.memory.bootstrap == .finished, !situation.holdsLeaderLock, situation.facts.acquisition == nil else {
                     return nil
                 }
-                return .act(.acquireLeaderKey, because: .finishingBootstrap)
+                return .act(.acquireLeaderLock, because: .finishingBootstrap)
             },
-            Rule("unknown", "Whether the key is ours shows at the next turn.") { now in
-                guard now.memory.bootstrap == .finished, case .unknown(let failure)? = now.facts.acquisition else {
+            Rule("unknown", "Whether the key is ours shows at the next turn.") { situation in
+                guard situation.memory.bootstrap == .finished, case .unknown(let failure)? = situation.facts.acquisition else {
                     return nil
                 }
                 return .settled(.raceUndecided(failure), again: .milliseconds(200))
             },
             Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
-                now in
-                guard now.memory.bootstrap == .finished, case .lostTo? = now.facts.acquisition else { return nil }
-                return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedByLosingRace)
+                situation in
+                guard situation.memory.bootstrap == .finished, case .lostTo? = situation.facts.acquisition else { return nil }
+                return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
             },
-            Rule("announce", "A primary from now on, or a standby leader.") { now in
-                let role: MemberRole = now.isStandbyCluster ? .standbyLeader : .primary
-                guard now.memory.bootstrap == .finished, !now.did(.assume(role)) else { return nil }
-                return .act(.assume(role), because: .initializedCluster)
+            Rule("announce", "A primary from now on, or a standby leader.") { situation in
+                let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary
+                guard situation.memory.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role)) else { return nil }
+                return .act(.assumeInitialRole(role), because: .initializedCluster)
             },
-            Rule("done", "The cluster exists.") { now in
-                now.memory.bootstrap == .finished ? .settled(.initializedCluster, again: .zero) : nil
+            Rule("done", "The cluster exists.") { situation in
+                situation.memory.bootstrap == .finished ? .settled(.initializedCluster, again: .zero) : nil
             },
         ])
 }

@@ -17,8 +17,8 @@ package struct Candidacy: Sendable {
     // MARK: Checks based on the DCS
 
     /// Returns why the member cannot be promoted, or nil. `chosen` is the candidate that an operator specified.
-    package func obstacle(for name: MemberName, _ tags: Tags, chosen: MemberName? = nil) -> Obstacle? {
-        if !tags.mayLead { return .notAllowed }
+    package func obstacle(for name: MemberName, _ tags: Tags, chosen: MemberName? = nil) -> PromotionObstacle? {
+        if !tags.isEligibleForPromotion { return .notAllowed }
         if let chosen, chosen != name { return .notChosen(chosen) }
         return isOutsideSync(name) && !isManualFailover(to: name) ? .notSynchronous : nil
     }
@@ -39,7 +39,7 @@ package struct Candidacy: Sendable {
 
     /// Whether the member was the most recent leader. This is reliable because a new primary first writes its name to
     /// `/sync`.
-    func hasLedLast(_ name: MemberName) -> Bool {
+    func wasLastLeader(_ name: MemberName) -> Bool {
         settings.isSynchronous && cluster?.sync.leader?.matches(name) == true
     }
 
@@ -51,24 +51,24 @@ package struct Candidacy: Sendable {
     // MARK: Checks based on the member's status
 
     /// Returns an obstacle to promotion that does not resolve itself over time.
-    package func lastingObstacle(for peer: PeerStatus) -> Obstacle? {
-        guard let answer = peer.answer else { return .unreachable }
-        if !(cluster?.member(peer.name)?.tags ?? answer.tags).mayLead { return .notAllowed }
+    package func permanentObstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        guard let answer = peer.response else { return .unreachable }
+        if !(cluster?.member(peer.name)?.tags ?? answer.tags).isEligibleForPromotion { return .notAllowed }
         if answer.hasWatchdogFailed { return .watchdog }
         return isOutsideFailsafe(peer.name) ? .notInFailsafeMap : nil
     }
 
     /// Returns why the member cannot be promoted now, or nil if it can (HA-111).
-    package func obstacle(for peer: PeerStatus) -> Obstacle? {
-        if let obstacle = lastingObstacle(for: peer) { return obstacle }
-        guard let position = peer.answer?.position else { return .notRunning }
+    package func obstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        if let obstacle = permanentObstacle(for: peer) { return obstacle }
+        guard let position = peer.response?.position else { return .notRunning }
         let lag = position.lag(behind: cluster?.status.position ?? .zero)
-        if lag > settings.maximumLagOnFailover, !hasLedLast(peer.name) { return .tooFarBehind(lag) }
-        return obstacle(on: peer.answer?.timeline)
+        if lag > settings.maximumLagOnFailover, !wasLastLeader(peer.name) { return .tooFarBehind(lag) }
+        return obstacle(on: peer.response?.timeline)
     }
 
     /// If `check_timeline` is on, rejects a member whose timeline is older than the one that the last leader recorded.
-    func obstacle(on timeline: Timeline?) -> Obstacle? {
+    func obstacle(on timeline: Timeline?) -> PromotionObstacle? {
         guard settings.checkTimeline, !settings.isStandbyCluster, let recorded = cluster?.timeline else { return nil }
         guard let timeline else { return .unknownTimeline }
         return timeline < recorded ? .olderTimeline(timeline) : nil
@@ -77,5 +77,5 @@ package struct Candidacy: Sendable {
 
 extension Situation {
     var candidacy: Candidacy { Candidacy(cluster, settings) }
-    package func obstacle(for peer: PeerStatus) -> Obstacle? { candidacy.obstacle(for: peer) }
+    package func obstacle(for peer: PeerStatus) -> PromotionObstacle? { candidacy.obstacle(for: peer) }
 }

@@ -7,11 +7,11 @@ package struct ElectionReport: Sendable, Hashable, Codable {
     package struct Candidate: Sendable, Hashable, Codable {
         package var name: MemberName
         /// The reason why the member cannot acquire the leader lock, or nil if there is none.
-        package var obstacle: Obstacle?
+        package var obstacle: PromotionObstacle?
 
         private enum CodingKeys: String, CodingKey { case name, obstacle }
 
-        package init(_ name: MemberName, _ obstacle: Obstacle?) {
+        package init(_ name: MemberName, _ obstacle: PromotionObstacle?) {
             self.name = name
             self.obstacle = obstacle
         }
@@ -32,7 +32,7 @@ package struct ElectionReport: Sendable, Hashable, Codable {
         self.candidates = candidates.sorted { $0.name < $1.name }
     }
 
-    package subscript(name: MemberName) -> Obstacle? { candidates.first { $0.name == name }?.obstacle }
+    package subscript(name: MemberName) -> PromotionObstacle? { candidates.first { $0.name == name }?.obstacle }
 
     /// The line for the agent's log.
     package var text: String {
@@ -42,31 +42,31 @@ package struct ElectionReport: Sendable, Hashable, Codable {
 
     /// The report without changing numbers, so that two reports of the same situation compare equal.
     package var fingerprint: [MemberName: String] {
-        Dictionary(candidates.map { ($0.name, $0.obstacle?.word ?? "") }, uniquingKeysWith: { first, _ in first })
+        Dictionary(candidates.map { ($0.name, $0.obstacle?.code ?? "") }, uniquingKeysWith: { first, _ in first })
     }
 }
 
 extension ElectionReport {
     /// Returns nil if there is nothing to explain: the cluster has a leader, is about to have one, or has not been
     /// bootstrapped yet.
-    package init?(_ now: Situation, end: Reason, peers: [PeerStatus]? = nil) {
-        guard let cluster = now.cluster, cluster.isUnlocked, case .done = cluster.initialize,
-            now.facts.acquisition != .held, end != .leavesFormerLeader
+    package init?(_ situation: Situation, end: Reason, peers: [PeerStatus]? = nil) {
+        guard let cluster = situation.cluster, cluster.isUnlocked, case .done = cluster.initialize,
+            situation.facts.acquisition != .held, end != .disconnectingFromFormerLeader
         else { return nil }
-        let answers = peers ?? now.facts.peers
-        let others = now.everybodyElse.map { member in
-            Candidate(member.name, now.obstacle(for: member, among: answers))
+        let answers = peers ?? situation.facts.peers
+        let others = situation.allOtherMembers.map { member in
+            Candidate(member.name, situation.obstacle(for: member, among: answers))
         }
         self.init(
-            me: now.me, formerLeader: now.observation.lastClusterWithLeader?.leader?.name,
-            candidates: others + [Candidate(now.me, end.obstacle(now))])
+            me: situation.me, formerLeader: situation.observation.lastClusterWithLeader?.leader?.name,
+            candidates: others + [Candidate(situation.me, end.obstacle(situation))])
     }
 }
 
 extension Situation {
     /// The other members of the current cluster and of the last cluster that had a leader, whether or not they were
     /// queried.
-    fileprivate var everybodyElse: [Member] {
+    fileprivate var allOtherMembers: [Member] {
         var known: [MemberName: Member] = [:]
         for member in (observation.lastClusterWithLeader?.members ?? []) + (cluster?.members ?? [])
         where member.name != me { known[member.name] = member }
@@ -74,19 +74,19 @@ extension Situation {
     }
 
     /// Infers, from the locally available information, why the rules on `member` would not promote it.
-    func obstacle(for member: Member, among answers: [PeerStatus]?) -> Obstacle? {
+    func obstacle(for member: Member, among answers: [PeerStatus]?) -> PromotionObstacle? {
         guard let peer = answers?.first(where: { $0.name == member.name }) else {
-            return standing(of: member) ?? general(for: member.name, member.tags) ?? .notAsked
+            return stateObstacle(for: member) ?? staticObstacle(for: member.name, member.tags) ?? .notQueried
         }
-        guard let answer = peer.answer else { return standing(of: member) ?? .unreachable }
+        guard let answer = peer.response else { return stateObstacle(for: member) ?? .unreachable }
         let tags = cluster?.member(member.name)?.tags ?? answer.tags
-        if !answer.isInRecovery, answer.position != nil { return tags.mayLead ? .primaryWithoutKey : .notAllowed }
-        if let obstacle = general(for: member.name, tags) ?? obstacle(for: peer) { return obstacle }
-        return rivals(of: peer, answers ?? [])
+        if !answer.isInRecovery, answer.position != nil { return tags.isEligibleForPromotion ? .primaryWithoutLock : .notAllowed }
+        if let obstacle = staticObstacle(for: member.name, tags) ?? obstacle(for: peer) { return obstacle }
+        return rivalObstacle(for: peer, answers ?? [])
     }
 
     /// Returns the obstacle implied by the state in the member key, which can explain a missing response.
-    private func standing(of member: Member) -> Obstacle? {
+    private func stateObstacle(for member: Member) -> PromotionObstacle? {
         switch cluster?.member(member.name)?.state {
         case .starting, .restarting, .startingAfterCustomBootstrap: .starting
         case .initializing, .creatingReplica, .runningCustomBootstrap: .withoutData
@@ -96,22 +96,22 @@ extension Situation {
     }
 
     /// Returns an obstacle that can be determined without querying the member.
-    private func general(for name: MemberName, _ tags: Tags) -> Obstacle? {
-        if tags.mayLead, isPaused { return request?.candidate == name ? nil : .paused }
+    private func staticObstacle(for name: MemberName, _ tags: Tags) -> PromotionObstacle? {
+        if tags.isEligibleForPromotion, isPaused { return request?.candidate == name ? nil : .paused }
         return candidacy.obstacle(for: name, tags, chosen: RaceOnRequest.isDue(self) ? request?.candidate : nil)
     }
 
     /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a higher priority.
-    private func rivals(of peer: PeerStatus, _ answers: [PeerStatus]) -> Obstacle? {
-        guard let position = peer.answer?.position else { return .notRunning }
+    private func rivalObstacle(for peer: PeerStatus, _ answers: [PeerStatus]) -> PromotionObstacle? {
+        guard let position = peer.response?.position else { return .notRunning }
         var rivals = answers.compactMap { other in
-            other.name == peer.name ? nil : other.answer.flatMap { answer in rival(other.name, answer) }
+            other.name == peer.name ? nil : other.response.flatMap { answer in rival(other.name, answer) }
         }
-        if mayLead, let running { rivals.append((me, running.position, observation.tags.failoverPriority)) }
+        if isEligibleForPromotion, let running { rivals.append((me, running.position, observation.tags.failoverPriority)) }
         if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
             return .behind(ahead.name, position.lag(behind: ahead.position))
         }
-        let ours = (cluster?.member(peer.name)?.tags ?? peer.answer?.tags ?? Tags()).failoverPriority
+        let ours = (cluster?.member(peer.name)?.tags ?? peer.response?.tags ?? Tags()).failoverPriority
         if let better = rivals.first(where: { $0.position == position && $0.priority > ours }) {
             return .lowerPriority(than: better.name, theirs: better.priority, ours: ours)
         }
@@ -120,9 +120,9 @@ extension Situation {
 
     private typealias Rival = (name: MemberName, position: LSN, priority: Int)
 
-    private func rival(_ name: MemberName, _ answer: PeerAnswer) -> Rival? {
+    private func rival(_ name: MemberName, _ answer: PeerResponse) -> Rival? {
         let tags = cluster?.member(name)?.tags ?? answer.tags
-        guard tags.mayLead, !answer.hasWatchdogFailed, let position = answer.position else { return nil }
+        guard tags.isEligibleForPromotion, !answer.hasWatchdogFailed, let position = answer.position else { return nil }
         return (name, position, tags.failoverPriority)
     }
 }

@@ -7,30 +7,30 @@ import PatroniClusterModel
 /// votes are counted.
 enum FinalVotes {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
-    static func isToLeave(_ now: Situation) -> Bool {
-        guard RaceComparison.countsVotes(now), now.cluster?.sync.hasStandby(now.me) == true, canLeave(now),
-            now.running?.isStreaming == true
+    static func mustDisconnect(_ situation: Situation) -> Bool {
+        guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true, canDisconnect(situation),
+            situation.running?.isStreaming == true
         else { return false }
-        return isPatient(now)
-            && !now.isWithin(now.settings.primaryRaceBackoff, of: now.memory.unlockedSince)
+        return isWithinGracePeriod(situation)
+            && !situation.isWithin(situation.settings.primaryRaceBackoff, of: situation.memory.unlockedSince)
     }
 
     /// Whether the voter's LSN is final. Members that run Patroni never disconnect, so their votes are accepted as they
     /// are.
-    static func isFinal(_ voter: PeerStatus, _ now: Situation) -> Bool {
-        guard voter.answer?.isReceiving == true, isPatient(now) else { return true }
-        let member = now.cluster?.member(voter.name) ?? now.observation.lastClusterWithLeader?.member(voter.name)
+    static func isFinal(_ voter: PeerStatus, _ situation: Situation) -> Bool {
+        guard voter.response?.isReceiving == true, isWithinGracePeriod(situation) else { return true }
+        let member = situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
         return member?.sealing == nil
     }
 
     /// Whether to keep waiting for voters to disconnect. A voter that cannot reach the DCS does not disconnect, but its
     /// WAL receiver drops an unresponsive leader after `wal_receiver_timeout`, which is one minute.
-    private static func isPatient(_ now: Situation) -> Bool {
-        now.isUnlocked(forLessThan: max(now.settings.ttl, .seconds(60)))
+    private static func isWithinGracePeriod(_ situation: Situation) -> Bool {
+        situation.isUnlocked(forLessThan: max(situation.settings.ttl, .seconds(60)))
     }
 
     /// PostgreSQL before 13 would need a restart to disconnect.
-    private static func canLeave(_ now: Situation) -> Bool {
-        !now.isPaused && (now.running?.version ?? 0) >= 130_000
+    private static func canDisconnect(_ situation: Situation) -> Bool {
+        !situation.isPaused && (situation.running?.version ?? 0) >= 130_000
     }
 }

@@ -15,15 +15,15 @@ enum InheritedPromotion {
         when: { $0.memory.mayInheritPromotion == true || hasUnsupervisedRequest($0) },
         [
             Rule("stop", "A standby may have an order to promote that this agent knows nothing of: stop it first.") {
-                now in
-                guard now.job == nil, now.running?.isPrimary == false else { return nil }
+                situation in
+                guard situation.job == nil, situation.running?.isPrimary == false else { return nil }
                 return .act(.begin(.demote(.offline)), because: .inheritedPromotion)
             }
         ])
 
     /// After a job was cancelled, the observation is out of date. In maintenance mode the operator's failover continues for as
     /// long as this member holds the leader lock.
-    private static func hasUnsupervisedRequest(_ now: Situation) -> Bool {
-        now.observation.hasPromotionRequest == true && !now.did(.cancelJob) && !(now.isPaused && now.holdsLeaderKey)
+    private static func hasUnsupervisedRequest(_ situation: Situation) -> Bool {
+        situation.observation.hasPromotionRequest == true && !situation.hasPerformed(.cancelJob) && !(situation.isPaused && situation.holdsLeaderLock)
     }
 }

@@ -18,47 +18,47 @@ enum LeaderRace {
         Rule(
             "won-clear-request",
             "The operator's request has led to a new leader (HA-121); in maintenance mode it stays until the promotion is through (HA-392)."
-        ) { now in
-            guard now.facts.acquisition == .held, now.request != nil, !now.did(.clearFailoverRequest),
-                !now.isPaused || now.isPrimary || now.isStandbyCluster
+        ) { situation in
+            guard situation.facts.acquisition == .held, situation.request != nil, !situation.hasPerformed(.clearFailoverRequest),
+                !situation.isPaused || situation.isPrimary || situation.isStandbyCluster
             else { return nil }
             return .act(.clearFailoverRequest, because: .requestFulfilled)
         },
-        Rule("won-as-primary", "Already a primary: nothing to promote.") { now in
-            now.facts.acquisition == .held && now.isPrimary ? .settled(.acquiredAsPrimary, again: .zero) : nil
+        Rule("won-as-primary", "Already a primary: nothing to promote.") { situation in
+            situation.facts.acquisition == .held && situation.isPrimary ? .settled(.acquiredAsPrimary, again: .zero) : nil
         },
         Rule(
             "won-standby-cluster",
             "The leader of a standby cluster stays a standby; it follows the remote from the next turn on (HA-349)."
-        ) { now in
-            guard now.facts.acquisition == .held, now.isStandbyCluster else { return nil }
-            if now.memory.role != .standbyLeader {
+        ) { situation in
+            guard situation.facts.acquisition == .held, situation.isStandbyCluster else { return nil }
+            if situation.memory.role != .standbyLeader {
                 return .act(.announce(.standbyLeader), because: .standbyLeaderByAcquiring)
             }
             return .settled(.standbyLeaderByAcquiring, again: .zero)
         },
-        Rule("won", "The key is ours: become what it says (HA-103).") { now in
-            now.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedByAcquiring) : nil
+        Rule("won", "The key is ours: become what it says (HA-103).") { situation in
+            situation.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedByAcquiring) : nil
         },
         Rule(
             "undecided-primary",
             "The answer was lost, and no lease protects us any more: another member may have won (HA-041)."
-        ) { now in
-            guard case .unknown? = now.facts.acquisition, now.isPrimary, !now.isPaused, now.leaseLeft == .zero else {
+        ) { situation in
+            guard case .unknown? = situation.facts.acquisition, situation.isPrimary, !situation.isPaused, situation.remainingLease == .zero else {
                 return nil
             }
-            return .act(.begin(.demote(.offline)), because: .demotedStoreGone)
+            return .act(.begin(.demote(.offline)), because: .demotedDCSUnreachable)
         },
-        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { now in
-            guard case .unknown(let failure)? = now.facts.acquisition else { return nil }
+        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
+            guard case .unknown(let failure)? = situation.facts.acquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
-        Rule("lost-as-primary", "Another member leads now (HA-104).") { now in
-            guard case .lostTo? = now.facts.acquisition, now.isPrimary, !now.isPaused else { return nil }
-            return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedByLosingRace)
+        Rule("lost-as-primary", "Another member leads now (HA-104).") { situation in
+            guard case .lostTo? = situation.facts.acquisition, situation.isPrimary, !situation.isPaused else { return nil }
+            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
         },
-        Rule("lost", "Another member leads now; the next turn follows (HA-104).") { now in
-            if case .lostTo? = now.facts.acquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
+        Rule("lost", "Another member leads now; the next turn follows (HA-104).") { situation in
+            if case .lostTo? = situation.facts.acquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
         },
     ]
 
@@ -68,101 +68,101 @@ enum LeaderRace {
         Rule(
             "leave-the-former-leader",
             "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
-        ) { now in
-            guard FinalVotes.isToLeave(now) else { return nil }
+        ) { situation in
+            guard FinalVotes.mustDisconnect(situation) else { return nil }
             // The next observation shows the final LSN.
-            return now.did(.leaveUpstream)
-                ? .settled(.leavesFormerLeader, again: .zero) : .act(.leaveUpstream, because: .leavesFormerLeader)
+            return situation.hasPerformed(.disconnectUpstream)
+                ? .settled(.disconnectingFromFormerLeader, again: .zero) : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { now in
-            guard let until = now.memory.noRaceUntil, now.observation.now < until, !now.isPrimary else { return nil }
-            return .settled(.backingOff, again: until - now.observation.now)
+        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
+            guard let until = situation.memory.raceBackoffUntil, situation.observation.now < until, !situation.isPrimary else { return nil }
+            return .settled(.backingOff, again: until - situation.observation.now)
         },
-        Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { now in
-            guard now.isPaused, !now.isPrimary, now.request?.candidate != now.me || now.request?.scheduledAt != nil
+        Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { situation in
+            guard situation.isPaused, !situation.isPrimary, situation.request?.candidate != situation.me || situation.request?.scheduledAt != nil
             else { return nil }
             return .settled(.notHealthiestWhilePaused)
         },
         Rule("paused-foreign-primary", "In maintenance mode only a primary of this cluster may keep leading (HA-088).")
-        { now in
-            guard now.isPaused, now.isPrimary, let cluster = now.cluster?.initialize.identifier,
-                cluster != now.systemIdentifier
+        { situation in
+            guard situation.isPaused, situation.isPrimary, let cluster = situation.cluster?.initialize.identifier,
+                cluster != situation.systemIdentifier
             else { return nil }
-            return .settled(.leadingWithoutKeyWhilePaused)
+            return .settled(.primaryWithoutLockWhilePaused)
         },
         Rule(
             "paused-older-primary",
             "In maintenance mode it goes on, but the key would make the past the cluster's future (HA-087)."
-        ) { now in
-            guard now.isPaused, now.isPrimary, let (own, recorded) = older(now), own != nil else { return nil }
+        ) { situation in
+            guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded))
         },
         Rule(
             "paused-replaced-primary",
             "The standbys have given it up and one of them has led since: in maintenance mode it stands still, and doesn't get the key."
-        ) { now in
-            now.isPaused && now.isPrimary && now.observation.sealing.isReplaced
-                ? .settled(.leadingWithoutKeyWhilePaused) : nil
+        ) { situation in
+            situation.isPaused && situation.isPrimary && situation.observation.sealing.isReplaced
+                ? .settled(.primaryWithoutLockWhilePaused) : nil
         },
-        Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { now in
-            guard now.isPrimary, !now.isPaused, let (own, _) = older(now), own != nil else { return nil }
-            let reason: Reason = now.mayLead ? .demotedNotHealthiest : .demotedNotAllowed
-            return .act(.begin(.demote(.immediateWithoutKey)), because: reason)
+        Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in
+            guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil else { return nil }
+            let reason: Reason = situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedNotAllowed
+            return .act(.begin(.demote(.immediateWithoutLock)), because: reason)
         },
         Rule(
             "not-synchronous-primary",
             "A member that is to be a primary puts itself into /sync first: another member has been one since (HA-093)."
-        ) { now in
-            guard now.isPrimary, !now.isPaused, now.isOutsideSync else { return nil }
-            return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedNotHealthiest)
+        ) { situation in
+            guard situation.isPrimary, !situation.isPaused, situation.isOutsideSync else { return nil }
+            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedNotHealthiest)
         },
         Rule("primary-without-watchdog", "A watchdog is required, and nothing would reset this machine (HA-091).") {
-            now in
-            guard now.isPrimary, let why = now.watchdogProblem else { return nil }
-            return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedWithoutWatchdog(why))
+            situation in
+            guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
+            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedWithoutWatchdog(why))
         },
-        Rule("running-primary", "It accepts writes already: any other leader would lose them (HA-087).") { now in
-            now.isPrimary ? .act(.acquireLeaderKey, because: .healthiest) : nil
+        Rule("running-primary", "It accepts writes already: any other leader would lose them (HA-087).") { situation in
+            situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiest) : nil
         },
-        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { now in
-            now.mayLead ? nil : .settled(.notAllowedToLead, again: .seconds(1))
+        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
+            situation.isEligibleForPromotion ? nil : .settled(.notAllowedToLead, again: .seconds(1))
         },
         Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091, HA-298).") {
-            now in
-            now.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
+            situation in
+            situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
         },
         Rule(
             "log-still-grows",
             "primary_race_backoff: the old primary has lost the key, not us, and still writes; it may come back (HA-084)."
-        ) { now in
-            let window = now.settings.primaryRaceBackoff
-            guard window > .zero, !now.isPaused, !now.settings.isStandbyCluster, now.request?.candidate == nil,
-                let since = now.memory.unlockedSince, let before = now.memory.earlierPosition
+        ) { situation in
+            let window = situation.settings.primaryRaceBackoff
+            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster, situation.request?.candidate == nil,
+                let since = situation.memory.unlockedSince, let before = situation.memory.earlierPosition
             else { return nil }
-            let left = since + window - now.observation.now
-            let grows = now.running?.isStreaming == true && now.position > before
-            guard left > .zero && grows || left > window - now.settings.loopWait else { return nil }
+            let left = since + window - situation.observation.now
+            let grows = situation.running?.isStreaming == true && situation.position > before
+            guard left > .zero && grows || left > window - situation.settings.loopWait else { return nil }
             return .settled(.raceBackoff(left: left), again: min(left, .seconds(1)))
         },
         Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
-            now in
+            situation in
             // After a restore of the DCS, `unconfirmed-after-restore` takes the place of this rule.
-            guard now.isOutsideSync, now.settings.synchronousMode == .on, !isManualFailoverToUs(now),
-                now.observation.rollback == nil
+            guard situation.isOutsideSync, situation.settings.synchronousMode == .on, !isManualFailoverToSelf(situation),
+                situation.observation.rollback == nil
             else { return nil }
             return .settled(.notSynchronous, again: .seconds(1))
         },
     ]
 
-    static func isManualFailoverToUs(_ now: Situation) -> Bool {
-        now.candidacy.isManualFailover(to: now.me)
+    static func isManualFailoverToSelf(_ situation: Situation) -> Bool {
+        situation.candidacy.isManualFailover(to: situation.me)
     }
 
     /// Returns this member's timeline and the recorded one if its own is older, unknown, or a different timeline with
     /// the same ID.
-    static func older(_ now: Situation) -> (own: Timeline?, recorded: Timeline)? {
-        guard let recorded = now.cluster?.timeline, !now.settings.isStandbyCluster, !now.hasLedLast else { return nil }
-        guard let own = now.timeline else { return (nil, recorded) }
-        return own < recorded || now.hasTwinTimeline ? (own, recorded) : nil
+    static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
+        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.wasLastLeader else { return nil }
+        guard let own = situation.timeline else { return (nil, recorded) }
+        return own < recorded || situation.hasConflictingTimeline ? (own, recorded) : nil
     }
 }

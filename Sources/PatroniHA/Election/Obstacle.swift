@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A reason why a member cannot become the leader (HA-111, HA-112).
-package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
+package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     case unreachable
     case notAllowed
     case watchdog
@@ -29,33 +29,33 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     /// Another member still accepts writes without holding the leader lock.
     case primaryElsewhere(MemberName)
     /// The member accepts writes but does not hold the leader lock.
-    case primaryWithoutKey
+    case primaryWithoutLock
     /// The member's own promotion has just failed.
     case backingOff
     /// The member received WAL so recently that the leader might still be running.
-    case settlingDown(left: Duration)
+    case raceBackoff(left: Duration)
     case notInFailsafeMap
     /// The member has promised, or might have promised, to let these members continue in failsafe mode.
-    case promised([MemberName])
+    case failsafePromise([MemberName])
     /// The outcome of the member's request for the leader lock is unknown.
     case undecided
     /// Another member acquired the leader lock first.
     case lostRace
     case busy(String)
     /// The member has not been queried yet.
-    case notAsked
+    case notQueried
     /// Any other reason, as described by the member.
     case other(String)
 
     private enum CodingKeys: String, CodingKey {
         case unreachable, notAllowed, watchdog, notRunning, starting, withoutData, tooFarBehind, behind, olderTimeline
         case unknownTimeline, otherTimeline, notSynchronous, tooFewVotes, lowerPriority, paused, notChosen
-        case primaryElsewhere, primaryWithoutKey, backingOff, settlingDown, notInFailsafeMap, promised, undecided
-        case lostRace, busy, notAsked, other
+        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown", notInFailsafeMap, failsafePromise = "promised", undecided
+        case lostRace, busy, notQueried = "notAsked", other
     }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, needed }
     private enum LowerPriorityCodingKeys: String, CodingKey { case than, theirs, ours }
-    private enum SettlingDownCodingKeys: String, CodingKey { case left }
+    private enum RaceBackoffCodingKeys: String, CodingKey { case left }
 
     package var description: String {
         switch self {
@@ -65,8 +65,8 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
         case .notRunning: "has no running PostgreSQL"
         case .starting: "is still starting PostgreSQL"
         case .withoutData: "has no data yet"
-        case .tooFarBehind(let lag): "is \(lag.short) behind"
-        case .behind(let other, let lag): "is \(lag.short) behind \(other)"
+        case .tooFarBehind(let lag): "is \(lag.humanReadable) behind"
+        case .behind(let other, let lag): "is \(lag.humanReadable) behind \(other)"
         case .olderTimeline(let timeline): "is on the older timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
         case .otherTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
@@ -77,23 +77,23 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
         case .paused: "waits: maintenance mode is on"
         case .notChosen(let other): "waits for \(other), whom an operator chose"
         case .primaryElsewhere(let other): "waits because \(other) is still a primary"
-        case .primaryWithoutKey: "is a primary without the leader key"
+        case .primaryWithoutLock: "is a primary without the leader key"
         case .backingOff: "waits, its own promotion was just called off"
-        case .settlingDown(let left):
+        case .raceBackoff(let left):
             "has received something just now and waits \(left.wholeSeconds) s for the leader to come back"
         case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
-        case .promised(let others):
+        case .failsafePromise(let others):
             "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
         case .undecided: "does not know yet whether the leader key is its own"
         case .lostRace: "tried to take the leader key, another member was faster"
         case .busy(let task): "is busy: \(task)"
-        case .notAsked: "was not asked"
+        case .notQueried: "was not asked"
         case .other(let text): text
         }
     }
 
     /// The machine-readable name of the obstacle.
-    package var word: String {
+    package var code: String {
         switch self {
         case .unreachable: "unreachable"
         case .notAllowed: "nofailover"
@@ -112,15 +112,15 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
         case .paused: "paused"
         case .notChosen: "not_chosen"
         case .primaryElsewhere: "primary_elsewhere"
-        case .primaryWithoutKey: "primary_without_key"
+        case .primaryWithoutLock: "primary_without_key"
         case .backingOff: "backing_off"
-        case .settlingDown: "settling_down"
+        case .raceBackoff: "settling_down"
         case .notInFailsafeMap: "not_in_failsafe"
-        case .promised: "promised"
+        case .failsafePromise: "promised"
         case .undecided: "undecided"
         case .lostRace: "lost_race"
         case .busy: "busy"
-        case .notAsked: "not_asked"
+        case .notQueried: "not_asked"
         case .other: "other"
         }
     }
@@ -129,31 +129,31 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
 extension Reason {
     /// Converts the reason that ended a leaderless HA cycle into this member's obstacle. Returns nil if the reason does
     /// not prevent promotion.
-    package func obstacle(_ now: Situation) -> Obstacle? {
+    package func obstacle(_ situation: Situation) -> PromotionObstacle? {
         switch self {
         case .notAllowedToLead, .demotedNotAllowed: .notAllowed
         case .withoutWatchdog, .releasedWithoutWatchdog, .demotedWithoutWatchdog: .watchdog
         case .olderTimeline(let own, let recorded) where own == recorded: .otherTimeline(recorded)
-        case .olderTimeline(let own, _): own.map(Obstacle.olderTimeline) ?? .unknownTimeline
-        case .demotedNotHealthiest: now.timeline.map(Obstacle.olderTimeline) ?? .unknownTimeline
+        case .olderTimeline(let own, _): own.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
+        case .demotedNotHealthiest: situation.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .tooFarBehind(let lag): .tooFarBehind(lag)
-        case .peerIsAhead(let peer): .behind(peer, now.lag(behind: peer))
+        case .peerIsAhead(let peer): .behind(peer, situation.lag(behind: peer))
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .primaryStillAlive(let peer): .primaryElsewhere(peer)
         case .notHealthiestWhilePaused, .emptyWhilePaused, .notRunningWhilePaused: .paused
-        case .leadingWithoutKeyWhilePaused: .primaryWithoutKey
+        case .primaryWithoutLockWhilePaused: .primaryWithoutLock
         case .backingOff: .backingOff
-        case .raceBackoff(let left): .settlingDown(left: left)
+        case .raceBackoff(let left): .raceBackoff(left: left)
         case .notInFailsafeMap: .notInFailsafeMap
-        case .mayHavePromised(let others): .promised(others)
-        case .promisedToWait(let leader): .promised([leader])
+        case .mayHavePromised(let others): .failsafePromise(others)
+        case .boundByFailsafePromise(let leader): .failsafePromise([leader])
         case .yieldingTo(let peer): .notChosen(peer)
         case .notSynchronous: .notSynchronous
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
         case .otherAgentInFailsafe, .waitingInEmptyDCS, .waitingAfterRestore, .unconfirmedAfterRestore,
             .lockHeldByOtherAgent:
-            .other("is not eligible: \(text(now.me))")
+            .other("is not eligible: \(text(situation.me))")
         case .lostRace: .lostRace
         case .raceUndecided: .undecided
         case .waitingForLeaderToBootstrap, .cloneFailed, .releasedEmptyDirectory: .withoutData
@@ -161,16 +161,16 @@ extension Reason {
             .startedReadOnly:
             .starting
         case .startFailed: .notRunning
-        case .jobInProgress(let job), .keepingTheKey(let job): .busy(job.name)
+        case .jobInProgress(let job), .renewedLock(let job): .busy(job.name)
         case .acquiredAsPrimary, .promotedByAcquiring, .leading, .healthiest: nil
-        default: .other(text(now.me))
+        default: .other(text(situation.me))
         }
     }
 }
 
 extension Situation {
     fileprivate func lag(behind peer: MemberName) -> ByteCount {
-        let theirs = facts.peers?.first { $0.name == peer }?.answer?.position
+        let theirs = facts.peers?.first { $0.name == peer }?.response?.position
         return position.lag(behind: theirs ?? position)
     }
 }

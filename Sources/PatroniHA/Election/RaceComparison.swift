@@ -3,14 +3,14 @@
 import PatroniClusterModel
 
 enum RaceComparison {
-    static let rules = withStore + withPeers + verdict
+    static let rules = dcsRules + peerRules + finalRules
 
-    private static let withStore: [Rule] = [
+    private static let dcsRules: [Rule] = [
         Rule(
             "older-timeline",
             "The recorded timeline has had a leader; a second one of its number could never be told from it (HA-097)."
-        ) { now in
-            guard let (own, recorded) = LeaderRace.older(now), own != nil || now.settings.checkTimeline else {
+        ) { situation in
+            guard let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil || situation.settings.checkTimeline else {
                 return nil
             }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
@@ -18,175 +18,175 @@ enum RaceComparison {
         Rule(
             "too-far-behind",
             "More than maximum_lag_on_failover is missing: losing that much is the operator's choice (HA-096, HA-119)."
-        ) { now in
-            let lag = now.position.lag(behind: now.cluster?.status.position ?? .zero)
+        ) { situation in
+            let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
             // An operator who chose this member has accepted the loss.
-            guard lag > now.settings.maximumLagOnFailover, !RaceOnRequest.isDue(now), !now.hasLedLast,
-                !now.isRestoredToEarlierPoint
+            guard lag > situation.settings.maximumLagOnFailover, !RaceOnRequest.isDue(situation), !situation.wasLastLeader,
+                !situation.isRestoredToEarlierPoint
             else { return nil }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
         },
     ]
 
-    static let withPeers: [Rule] = [
+    static let peerRules: [Rule] = [
         Rule(
             "ask-the-others",
             "Positions in the store are a loop old; only the members themselves know where they are (HA-095)."
-        ) { now in
-            now.facts.peers == nil && !now.others.isEmpty ? .ask(.statusOfPeers) : nil
+        ) { situation in
+            situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
         },
         Rule("primary-alive", "It lost the key but goes on writing; promoting now would fork history (HA-098).") {
-            now in
-            counted(now).first { $0.answer?.isInRecovery == false }
+            situation in
+            competitors(situation).first { $0.response?.isInRecovery == false }
                 .map { .settled(.primaryStillAlive($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-is-ahead",
             "A reachable member has more; it will take the key when its turn comes (HA-099). While both go on receiving that may be never, so after a loop maximum_lag_on_failover decides."
-        ) { now in
-            counted(now).first { isAhead($0, now) && !isFormerSyncLeader($0, now) && mayRace($0, now) }
+        ) { situation in
+            competitors(situation).first { isAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation) }
                 .map { .settled(.peerIsAhead($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-has-priority",
             "Equally far, and the operator prefers the other one; the former leader's wish counts for nothing (HA-100, HA-405)."
-        ) { now in
-            let ours = now.observation.tags.failoverPriority
-            let former = isSynchronous(now) ? now.cluster?.sync.leader : lastLeader(now)
-            let better = counted(now).first {
-                $0.name != former && mayRace($0, now) && $0.answer?.position == now.position && priority($0, now) > ours
-                    && (!countsVotes(now) || isVoter($0, now))
+        ) { situation in
+            let ours = situation.observation.tags.failoverPriority
+            let former = isSynchronous(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
+            let better = competitors(situation).first {
+                $0.name != former && canJoinRace($0, situation) && $0.response?.position == situation.position && priority($0, situation) > ours
+                    && (!usesQuorum(situation) || isVoter($0, situation))
             }
             return better.map {
-                .settled(.peerHasPriority($0.name, theirs: priority($0, now), ours: ours), again: .seconds(1))
+                .settled(.peerHasPriority($0.name, theirs: priority($0, situation), ours: ours), again: .seconds(1))
             }
         },
     ]
 
-    private static let verdict: [Rule] = [
+    private static let finalRules: [Rule] = [
         Rule(
             "too-few-votes",
             "With quorum commit, only enough voters that are not ahead prove that no commit is missing (HA-102)."
-        ) { now in
-            tooFewVotes(now)
+        ) { situation in
+            checkQuorum(situation)
         },
         Rule("healthiest", "No member that answers is ahead of this one (HA-103).") { _ in
-            .act(.acquireLeaderKey, because: .healthiest)
+            .act(.acquireLeaderLock, because: .healthiest)
         },
     ]
 
     /// Returns the peers that compete in the race: those that are reachable, eligible for promotion and have a working
     /// watchdog (HA-101, HA-384). The leader that an operator is replacing is excluded, because it is ahead of all
     /// others but must not be chosen (HA-118).
-    private static func counted(_ now: Situation) -> [PeerStatus] {
-        (now.facts.peers ?? []).filter { peer in
-            guard let answer = peer.answer, !answer.hasWatchdogFailed else { return false }
+    private static func competitors(_ situation: Situation) -> [PeerStatus] {
+        (situation.facts.peers ?? []).filter { peer in
+            guard let answer = peer.response, !answer.hasWatchdogFailed else { return false }
             // LSNs of different databases are not comparable, so after a major upgrade a member with the old database
             // does not compete.
-            if let theirs = answer.systemIdentifier, theirs == now.cluster?.upgrade?.oldIdentifier,
-                now.systemIdentifier == now.cluster?.upgrade?.newIdentifier
+            if let theirs = answer.systemIdentifier, theirs == situation.cluster?.upgrade?.oldIdentifier,
+                situation.systemIdentifier == situation.cluster?.upgrade?.newIdentifier
             {
                 return false
             }
-            if RaceOnRequest.isDue(now), now.request?.leader == peer.name { return false }
+            if RaceOnRequest.isDue(situation), situation.request?.leader == peer.name { return false }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history.
-            if answer.isInRecovery, let recorded = now.cluster?.timeline, !now.settings.isStandbyCluster,
+            if answer.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
                 let theirs = answer.timeline, theirs < recorded
             {
                 return false
             }
-            if isSynchronous(now), let sync = now.cluster?.sync, !sync.contains(peer.name) {
-                if now.settings.synchronousMode == .on { return false }
+            if isSynchronous(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
+                if situation.settings.synchronousMode == .on { return false }
                 // The leader in `/sync` has every commit acknowledged since it was recorded there, so no unlisted
                 // replica has more of them.
-                if sync.leader?.matches(now.me) == true, answer.isInRecovery { return false }
+                if sync.leader?.matches(situation.me) == true, answer.isInRecovery { return false }
             }
-            return tags(peer, answer, now).mayLead || isVoter(peer, now)
+            return tags(peer, answer, situation).isEligibleForPromotion || isVoter(peer, situation)
         }
     }
 
     /// Whether the peer can join the race. A member that is missing from `/failsafe` cannot, although it might have
     /// more WAL because it kept streaming while it could not reach the DCS.
-    private static func mayRace(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        !now.candidacy.isOutsideFailsafe(peer.name)
+    private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        !situation.candidacy.isOutsideFailsafe(peer.name)
     }
 
-    private static func tags(_ peer: PeerStatus, _ answer: PeerAnswer, _ now: Situation) -> Tags {
-        now.cluster?.member(peer.name)?.tags ?? answer.tags
+    private static func tags(_ peer: PeerStatus, _ answer: PeerResponse, _ situation: Situation) -> Tags {
+        situation.cluster?.member(peer.name)?.tags ?? answer.tags
     }
 
-    private static func priority(_ peer: PeerStatus, _ now: Situation) -> Int {
-        peer.answer.map { tags(peer, $0, now).failoverPriority } ?? 0
+    private static func priority(_ peer: PeerStatus, _ situation: Situation) -> Int {
+        peer.response.map { tags(peer, $0, situation).failoverPriority } ?? 0
     }
 
-    private static func lastLeader(_ now: Situation) -> MemberName? {
-        now.observation.lastClusterWithLeader?.leader?.name
+    private static func lastLeader(_ situation: Situation) -> MemberName? {
+        situation.observation.lastClusterWithLeader?.leader?.name
     }
 
     /// Returns a decision to wait if an acknowledged commit might be missing, otherwise nil. The quorum in `/sync`
     /// applies until a leader changes it, even if the replication mode has changed since.
-    static func tooFewVotes(_ now: Situation) -> Decision? {
-        guard countsVotes(now), let sync = now.cluster?.sync, sync.leader?.matches(now.me) != true else { return nil }
+    static func checkQuorum(_ situation: Situation) -> Decision? {
+        guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true else { return nil }
         // A member that is not a voter needs one more vote in place of its own.
-        let needed = sync.quorum + (sync.contains(now.me) ? 0 : 1)
-        let votes = votes(now)
+        let needed = sync.quorum + (sync.contains(situation.me) ? 0 : 1)
+        let votes = votes(situation)
         if votes >= needed { return nil }
-        let isMoment = counted(now).contains { isVoter($0, now) && !FinalVotes.isFinal($0, now) }
-        return .settled(.tooFewVotes(votes, quorum: needed), again: isMoment ? .milliseconds(50) : .seconds(1))
+        let hasPendingVote = competitors(situation).contains { isVoter($0, situation) && !FinalVotes.isFinal($0, situation) }
+        return .settled(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? .milliseconds(50) : .seconds(1))
     }
 
-    static func countsVotes(_ now: Situation) -> Bool {
-        isSynchronous(now) && (now.settings.synchronousMode == .quorum || now.cluster?.sync.quorum != 0)
+    static func usesQuorum(_ situation: Situation) -> Bool {
+        isSynchronous(situation) && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
     }
 
     /// Whether the peer is ahead. With synchronous replication, a newer timeline is ahead regardless of LSN, because a
     /// voter that missed the last failover might have WAL that was never acknowledged.
-    private static func isAhead(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        guard let position = peer.answer?.position else { return false }
-        if isSynchronous(now), let theirs = peer.answer?.timeline, let own = now.timeline, theirs != own {
+    private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        guard let position = peer.response?.position else { return false }
+        if isSynchronous(situation), let theirs = peer.response?.timeline, let own = situation.timeline, theirs != own {
             return theirs > own
         }
-        return position > now.position && !isCatchingUp(now, with: peer)
+        return position > situation.position && !isCatchingUp(situation, with: peer)
     }
 
     /// Whether this member is only slightly behind a peer because both are still receiving WAL. If their source keeps
     /// writing, each member would always find the others ahead, although a streaming member catches up within moments.
     /// This applies to a standby cluster, to one that was promoted without a leader until it has one, and to the
     /// replicas of a primary that keeps writing after its agent died.
-    private static func isCatchingUp(_ now: Situation, with peer: PeerStatus) -> Bool {
-        let isFed = isFedByAnotherSite(now) || peer.answer?.isReceiving == true && !isSynchronous(now)
-        guard isFed, let position = peer.answer?.position, now.running?.isStreaming == true,
-            !now.isWithin(now.settings.loopWait, of: now.memory.unlockedSince)
+    private static func isCatchingUp(_ situation: Situation, with peer: PeerStatus) -> Bool {
+        let isFed = isReplicatingFromRemote(situation) || peer.response?.isReceiving == true && !isSynchronous(situation)
+        guard isFed, let position = peer.response?.position, situation.running?.isStreaming == true,
+            !situation.isWithin(situation.settings.loopWait, of: situation.memory.unlockedSince)
         else { return false }
-        return now.position.lag(behind: position) <= now.settings.maximumLagOnFailover
+        return situation.position.lag(behind: position) <= situation.settings.maximumLagOnFailover
     }
 
-    private static func isFedByAnotherSite(_ now: Situation) -> Bool {
-        now.isStandbyCluster || now.memory.target == .remote
-            || now.observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
+    private static func isReplicatingFromRemote(_ situation: Situation) -> Bool {
+        situation.isStandbyCluster || situation.memory.target == .remote
+            || situation.observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
     }
 
-    private static func isSynchronous(_ now: Situation) -> Bool {
-        now.settings.isSynchronous && now.cluster?.sync.isEmpty == false
+    private static func isSynchronous(_ situation: Situation) -> Bool {
+        situation.settings.isSynchronous && situation.cluster?.sync.isEmpty == false
     }
 
     /// Whether the peer is the former leader, whose extra WAL was never acknowledged to any client (HA-099).
-    private static func isFormerSyncLeader(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        isSynchronous(now) && now.cluster?.sync.leader?.matches(peer.name) == true
+    private static func isFormerSyncLeader(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        isSynchronous(situation) && situation.cluster?.sync.leader?.matches(peer.name) == true
     }
 
-    private static func isVoter(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        countsVotes(now) && now.cluster?.sync.contains(peer.name) == true
+    private static func isVoter(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        usesQuorum(situation) && situation.cluster?.sync.contains(peer.name) == true
     }
 
     /// Counts the other voters that are not ahead of this member.
-    private static func votes(_ now: Situation) -> Int {
-        counted(now).count {
-            isVoter($0, now) && ($0.answer?.position ?? .zero) > .zero && !isAhead($0, now)
-                && FinalVotes.isFinal($0, now)
+    private static func votes(_ situation: Situation) -> Int {
+        competitors(situation).count {
+            isVoter($0, situation) && ($0.response?.position ?? .zero) > .zero && !isAhead($0, situation)
+                && FinalVotes.isFinal($0, situation)
                 // A voter on an older timeline with a higher LSN might have commits that this member lacks.
-                && ($0.answer?.position ?? .zero) <= now.position
+                && ($0.response?.position ?? .zero) <= situation.position
         }
     }
 }

@@ -6,7 +6,7 @@ import PatroniSupport
 /// The result of evaluating the rules for one observation.
 package enum Decision: Sendable, Hashable, Codable {
     /// A fact is missing. The agent obtains it and evaluates the rules again.
-    case ask(Question)
+    case ask(FactRequest)
     /// The agent performs the action, records the result and evaluates the rules again.
     case act(Action, because: Reason)
     /// This HA cycle is complete. If `again` is set, the next cycle starts after that delay at the latest.
@@ -24,7 +24,7 @@ package enum Decision: Sendable, Hashable, Codable {
 }
 
 /// A request from the rules for a missing fact.
-package enum Question: Sendable, Hashable, Codable {
+package enum FactRequest: Sendable, Hashable, Codable {
     /// Query the status of all other members concurrently.
     case statusOfPeers
     /// Request consent from these members for the primary to keep running. They are contacted concurrently, with
@@ -33,20 +33,20 @@ package enum Question: Sendable, Hashable, Codable {
     /// Compare the running standby's recovery settings with those for this upstream.
     case upstream(FollowTarget)
     /// Query which of these members can still reach the leader.
-    case whoHears(MemberName, [MemberName])
+    case leaderReachability(MemberName, [MemberName])
     /// Check once more whether the unresponsive primary shows a sign of life.
     case liveness
 
-    private enum CodingKeys: String, CodingKey { case statusOfPeers, failsafe, upstream, whoHears, liveness }
+    private enum CodingKeys: String, CodingKey { case statusOfPeers, failsafe, upstream, leaderReachability = "whoHears", liveness }
     private enum FailsafeCodingKeys: String, CodingKey { case _0, by }
 }
 
 /// A short operation that the agent performs within the HA cycle. Its outcome becomes a fact for the rules.
 package enum Action: Sendable, Hashable, Codable {
-    case renewLeaderKey
-    case acquireLeaderKey
+    case renewLeaderLock
+    case acquireLeaderLock
     /// Release the leader lock. If a final LSN is available, it is recorded as this leader's last position.
-    case releaseLeaderKey
+    case releaseLeaderLock
     /// Remove the operator's request after it has been handled.
     case clearFailoverRequest
     case claimInitialize
@@ -60,17 +60,17 @@ package enum Action: Sendable, Hashable, Codable {
     /// Report this member's new role to the callbacks and the DCS.
     case announce(MemberRole)
     /// Set the role after a bootstrap. The callbacks see a regular start at the next observation (HA-054, HA-056).
-    case assume(MemberRole)
+    case assumeInitialRole(MemberRole)
     /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
     case resumeReplay
     /// Disconnect from a leader that has lost the leader lock.
-    case leaveUpstream
+    case disconnectUpstream
     /// Disconnect from a leader that still holds the leader lock, and persist the seal on disk.
     case seal(Seal)
     /// Replace the leader in `/sync`, and take the leader lock with the same request.
     case takeOver
     /// Take the leader lock back from the member that holds it in a restored DCS.
-    case reclaimLeaderKey
+    case reclaimLeaderLock
     /// Rewrite `/sync` and the timeline claim in a restored DCS.
     case repairRestoredKeys
     case begin(Job)
@@ -78,9 +78,9 @@ package enum Action: Sendable, Hashable, Codable {
     case cancelJob
 
     private enum CodingKeys: String, CodingKey {
-        case renewLeaderKey, acquireLeaderKey, releaseLeaderKey, clearFailoverRequest, claimInitialize, writeInitialize
-        case cancelInitialize, restoreConfiguration, recordHistory, announce, assume, resumeReplay, leaveUpstream, seal
-        case takeOver, reclaimLeaderKey, repairRestoredKeys, begin, cancelJob
+        case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock = "releaseLeaderKey", clearFailoverRequest, claimInitialize, writeInitialize
+        case cancelInitialize, restoreConfiguration, recordHistory, announce, assumeInitialRole = "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
+        case takeOver, reclaimLeaderLock = "reclaimLeaderKey", repairRestoredKeys, begin, cancelJob
     }
 }
 
@@ -135,7 +135,7 @@ package enum Job: Sendable, Hashable, Codable {
         case .start(.primary): "starting primary after failure"
         case .start(.standby), .start(.standbyLeader): "restarting after failure"
         case .promote: "promote"
-        case .demote(.graceful(let request)): "\(request.word): demote"
+        case .demote(.graceful(let request)): "\(request.operationName): demote"
         case .demote(.toStandbyCluster): "demoting to a standby cluster"
         case .demote: "demoting self"
         case .restart: "restart"
@@ -206,19 +206,19 @@ package enum Demotion: Sendable, Hashable, Codable {
     /// Shut down without a checkpoint and release the leader lock.
     case immediate
     /// Shut down without a checkpoint. Another member already holds the leader lock.
-    case immediateWithoutKey
+    case immediateWithoutLock
     /// The cluster has become a standby cluster. Perform a fast shutdown, archive the last segment, and keep the leader
     /// lock unless a replica has all WAL (HA-144, HA-407).
     case toStandbyCluster
 
     private enum CodingKeys: String, CodingKey {
-        case offline, graceful, immediate, immediateWithoutKey, toStandbyCluster
+        case offline, graceful, immediate, immediateWithoutLock = "immediateWithoutKey", toStandbyCluster
     }
 
     package var stopMode: StopMode {
         switch self {
         case .offline, .graceful, .toStandbyCluster: .fast
-        case .immediate, .immediateWithoutKey: .immediate
+        case .immediate, .immediateWithoutLock: .immediate
         }
     }
 }

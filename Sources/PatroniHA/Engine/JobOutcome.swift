@@ -5,14 +5,14 @@ import PatroniClusterModel
 /// How this member obtained its own timeline. PostgreSQL cannot distinguish two promotions with the same timeline ID.
 package enum OwnTimeline: Sendable, Hashable, Codable {
     /// A promotion has started, and the new timeline ID is not known yet.
-    case awaited
-    case begun(Timeline)
+    case pending
+    case created(Timeline)
     /// The server was a primary before this agent started. Its timeline is treated as its own until it receives WAL
     /// from another server.
-    case left
-    case found(Timeline)
+    case inheritedUnknown
+    case inherited(Timeline)
 
-    private enum CodingKeys: String, CodingKey { case awaited, begun, left, found }
+    private enum CodingKeys: String, CodingKey { case pending = "awaited", created = "begun", inheritedUnknown = "left", inherited = "found" }
 }
 
 /// Whether this member's WAL is part of the leader's history (HA-233).
@@ -27,20 +27,20 @@ package enum Divergence: Sendable, Hashable, Codable {
     case rewindFailed(String)
     /// This member is on a different timeline with the same ID. Streaming would mix the two, and pg_rewind detects no
     /// difference.
-    case needsCopy(String)
+    case needsReinit(String)
 
-    private enum CodingKeys: String, CodingKey { case unchecked, none, diverged, unknown, rewindFailed, needsCopy }
+    private enum CodingKeys: String, CodingKey { case unchecked, none, diverged, unknown, rewindFailed, needsReinit = "needsCopy" }
 }
 
 /// The progress of this member's attempt to bootstrap the cluster.
 package enum BootstrapProgress: Sendable, Hashable, Codable {
-    case notOurs
+    case inactive
     case running
     /// The database is running, but the DCS has not been updated yet.
     case finished
     case failed(String)
 
-    private enum CodingKeys: String, CodingKey { case notOurs, running, finished, failed }
+    private enum CodingKeys: String, CodingKey { case inactive = "notOurs", running, finished, failed }
 }
 
 /// How a job ended.

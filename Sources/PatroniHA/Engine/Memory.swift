@@ -4,11 +4,11 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// The agent passes this value from one HA cycle to the next. Only the code in this file modifies it.
-package struct Memory: Sendable, Hashable, Codable {
+package struct RuleMemory: Sendable, Hashable, Codable {
     /// The role that this member last published.
     package var role: MemberRole = .uninitialized
     package var divergence: Divergence = .unchecked
-    package var bootstrap: BootstrapProgress = .notOurs
+    package var bootstrap: BootstrapProgress = .inactive
     /// When PostgreSQL was found to be down although the agent had not stopped it.
     package var crashedAt: Moment?
     package var startFailure: Failure?
@@ -19,13 +19,13 @@ package struct Memory: Sendable, Hashable, Codable {
     /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
     /// The replayed LSN during a promotion, and when it last advanced.
-    package private(set) var replay: Replay?
+    package private(set) var replay: ReplayProgress?
     /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
-    package var noRaceUntil: Moment?
+    package var raceBackoffUntil: Moment?
     /// The leader and timeline that this member last followed. If either changes, the local WAL might have diverged.
-    package var followed: Followed?
+    package var lastFollowed: LeaderTimeline?
     /// The leader and timeline that this replica last streamed from.
-    package var streamed: Followed?
+    package var lastStreamed: LeaderTimeline?
     package var cloneFailure: Failure?
     /// When the leader lock was first seen to be free.
     package var unlockedSince: Moment?
@@ -43,11 +43,11 @@ package struct Memory: Sendable, Hashable, Codable {
     /// The timeline that this member created. It is kept until its WAL is verified to be part of the leader's history.
     package var ownTimeline: OwnTimeline?
     /// The job that populated the data directory. It is kept until a server is started on that directory.
-    package private(set) var unfinishedCopy: Job?
+    package private(set) var unstartedClone: Job?
     /// When the last attempt to copy permanent logical slots ended.
     package var slotsCopiedAt: Moment?
     /// Whether this agent has seen a running postmaster.
-    package private(set) var hasRun: Bool?
+    package private(set) var hasSeenPostmaster: Bool?
     /// Whether the postmaster was inherited from an agent that held the leader lock and might have requested a
     /// promotion. It is nil until that is confirmed or ruled out.
     package private(set) var mayInheritPromotion: Bool?
@@ -60,22 +60,22 @@ package struct Memory: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
-        case replay, noRaceUntil, followed, streamed, cloneFailure, unlockedSince, target, retargetedAt
-        case rewindPostponedAt, comparedAt, earlierPosition, positionSample, ownTimeline, unfinishedCopy, slotsCopiedAt
-        case hasRun, mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
+        case replay, raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed = "streamed", cloneFailure, unlockedSince, target, retargetedAt
+        case rewindPostponedAt, comparedAt, earlierPosition, positionSample, ownTimeline, unstartedClone = "unfinishedCopy", slotsCopiedAt
+        case hasSeenPostmaster = "hasRun", mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
     }
 
     package init() {}
 
     /// A failed attempt. It is recorded because an immediate retry would fail again.
     package struct Failure: Sendable, Hashable, Codable {
-        package var why: String
+        package var reason: String
         package var at: Moment
 
-        private enum CodingKeys: String, CodingKey { case why, at }
+        private enum CodingKeys: String, CodingKey { case reason = "why", at }
     }
 
-    package struct Replay: Sendable, Hashable, Codable {
+    package struct ReplayProgress: Sendable, Hashable, Codable {
         package var position: LSN?
         package var since: Moment
 
@@ -89,7 +89,7 @@ package struct Memory: Sendable, Hashable, Codable {
         private enum CodingKeys: String, CodingKey { case position, at }
     }
 
-    package struct Followed: Sendable, Hashable, Codable {
+    package struct LeaderTimeline: Sendable, Hashable, Codable {
         package var leader: MemberName
         package var timeline: Timeline?
 
@@ -97,134 +97,134 @@ package struct Memory: Sendable, Hashable, Codable {
     }
 }
 
-extension Memory {
+extension RuleMemory {
     /// Updates the state from an observation. The update is idempotent.
-    package mutating func look(at now: Observation) {
-        if case .cluster(let cluster) = now.store {
-            noteLeader(of: cluster, now)
-            noteOwnLock(in: cluster, now)
+    package mutating func update(with observation: Observation) {
+        if case .cluster(let cluster) = observation.dcs {
+            recordLeader(of: cluster, observation)
+            recordOwnLock(in: cluster, observation)
         }
         // The agent does not track what the operator does in maintenance mode, so the WAL is compared again even if
         // nothing seems to have changed (HA-021, HA-175, HA-413).
-        if wasPaused, !now.settings.isPaused { divergence = .unchecked }
-        wasPaused = now.settings.isPaused
-        noteReplay(now)
-        if now.lease != .none { hasHeldLease = true }
-        if now.server != .stopped { hasRun = true }
-        if now.server == .stopped || now.server.isPrimary || now.settings.isPaused || now.settings.isStandbyCluster {
+        if wasPaused, !observation.settings.isPaused { divergence = .unchecked }
+        wasPaused = observation.settings.isPaused
+        recordReplay(observation)
+        if observation.lease != .none { hasHeldLease = true }
+        if observation.server != .stopped { hasSeenPostmaster = true }
+        if observation.server == .stopped || observation.server.isPrimary || observation.settings.isPaused || observation.settings.isStandbyCluster {
             mayInheritPromotion = false
         }
-        switch now.server {
+        switch observation.server {
         case .running(let server):
-            samplePosition(server.position, now)
-            noteOwnTimeline(server)
-            noteStreaming(server, now)
+            samplePosition(server.position, observation)
+            recordOwnTimeline(server)
+            recordStreaming(server, observation)
             wasRunning = true
             crashedAt = nil
             startFailure = nil
             startingSince = nil
             stoppedSince = nil
             unresponsiveSince = nil
-            if now.job == nil || role == .uninitialized {
+            if observation.job == nil || role == .uninitialized {
                 // PostgreSQL does not show whether a replica is the standby leader, so only the rules clear that role.
                 role = server.isPrimary ? .primary : role == .standbyLeader ? .standbyLeader : .replica
             }
         case .starting:
             wasRunning = true
-            startingSince = startingSince ?? now.now
+            startingSince = startingSince ?? observation.now
             unresponsiveSince = nil
-            if now.job == nil { noteDirectory(now) }
+            if observation.job == nil { recordControlData(observation) }
         case .unresponsive:
-            unresponsiveSince = unresponsiveSince ?? now.now
+            unresponsiveSince = unresponsiveSince ?? observation.now
             wasRunning = true
-            if now.job == nil { noteDirectory(now) }
+            if observation.job == nil { recordControlData(observation) }
         case .stopped:
             startingSince = nil
             unresponsiveSince = nil
-            noteStopped(now)
+            recordStopped(observation)
         }
     }
 
-    private mutating func noteReplay(_ now: Observation) {
-        guard now.job?.job == .promote, now.job?.isPastReturn == true else {
+    private mutating func recordReplay(_ observation: Observation) {
+        guard observation.job?.job == .promote, observation.job?.isIrreversible == true else {
             replay = nil
             return
         }
         // An unresponsive server might still be replaying, but its LSN is unknown.
-        let position = now.server.running?.standby?.replayed ?? replay?.position
-        if replay == nil || replay?.position != position { replay = Replay(position: position, since: now.now) }
+        let position = observation.server.running?.standby?.replayed ?? replay?.position
+        if replay == nil || replay?.position != position { replay = ReplayProgress(position: position, since: observation.now) }
     }
 
-    private mutating func samplePosition(_ position: LSN, _ now: Observation) {
-        if let last = positionSample, now.now - last.at < now.settings.loopWait { return }
+    private mutating func samplePosition(_ position: LSN, _ observation: Observation) {
+        if let last = positionSample, observation.now - last.at < observation.settings.loopWait { return }
         if let last = positionSample { earlierPosition = last.position }
-        positionSample = PositionSample(position: position, at: now.now)
+        positionSample = PositionSample(position: position, at: observation.now)
     }
 
-    private mutating func noteStopped(_ now: Observation) {
-        stoppedSince = stoppedSince ?? now.now
-        if wasRunning, now.job == nil {
-            crashedAt = crashedAt ?? now.now
+    private mutating func recordStopped(_ observation: Observation) {
+        stoppedSince = stoppedSince ?? observation.now
+        if wasRunning, observation.job == nil {
+            crashedAt = crashedAt ?? observation.now
             // A server that crashed might have stopped at any LSN.
             divergence = .unchecked
         }
         wasRunning = false
-        if now.directory == .empty { role = .uninitialized } else { noteDirectory(now) }
+        if observation.directory == .empty { role = .uninitialized } else { recordControlData(observation) }
     }
 
     /// Derives the role from `pg_control`, which is the only source for a newly started agent whose server is not
     /// responding.
-    private mutating func noteDirectory(_ now: Observation) {
+    private mutating func recordControlData(_ observation: Observation) {
         // The promotion completed unobserved: the agent was frozen, and the fencer terminated PostgreSQL.
-        if ownTimeline == .awaited, now.server == .stopped, case .holds(let control) = now.directory,
+        if ownTimeline == .pending, observation.server == .stopped, case .initialized(let control) = observation.directory,
             control.state.wasPrimary
         {
-            ownTimeline = .left
+            ownTimeline = .inheritedUnknown
         }
-        guard role == .uninitialized, case .holds(let control) = now.directory else { return }
+        guard role == .uninitialized, case .initialized(let control) = observation.directory else { return }
         role = control.state.wasPrimary ? .primary : .replica
-        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .left }
+        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .inheritedUnknown }
     }
 
-    private mutating func noteStreaming(_ server: RunningServer, _ now: Observation) {
-        guard server.isStreaming, case .cluster(let cluster) = now.store,
-            let leader = cluster.leaderMember, leader.name != now.me, leader.role == .primary,
+    private mutating func recordStreaming(_ server: RunningServer, _ observation: Observation) {
+        guard server.isStreaming, case .cluster(let cluster) = observation.dcs,
+            let leader = cluster.leaderMember, leader.name != observation.me, leader.role == .primary,
             leader.timeline == server.timeline
         else { return }
-        streamed = Followed(leader: leader.name, timeline: server.timeline)
+        lastStreamed = LeaderTimeline(leader: leader.name, timeline: server.timeline)
     }
 
-    private mutating func noteOwnTimeline(_ server: RunningServer) {
+    private mutating func recordOwnTimeline(_ server: RunningServer) {
         switch ownTimeline {
-        case .awaited where server.isPrimary: ownTimeline = server.timeline.map(OwnTimeline.begun)
-        case .left: ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimeline.found) : nil
+        case .pending where server.isPrimary: ownTimeline = server.timeline.map(OwnTimeline.created)
+        case .inheritedUnknown: ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimeline.inherited) : nil
         default: break
         }
     }
 
-    private mutating func noteLeader(of cluster: Cluster, _ now: Observation) {
-        unlockedSince = cluster.isUnlocked ? unlockedSince ?? now.now : nil
-        guard let leader = cluster.leader, leader.name != now.me else { return }
-        let seen = Followed(leader: leader.name, timeline: cluster.timeline)
+    private mutating func recordLeader(of cluster: Cluster, _ observation: Observation) {
+        unlockedSince = cluster.isUnlocked ? unlockedSince ?? observation.now : nil
+        guard let leader = cluster.leader, leader.name != observation.me else { return }
+        let seen = LeaderTimeline(leader: leader.name, timeline: cluster.timeline)
         // A new leader or a new timeline requires another divergence check (HA-138).
-        if let followed, followed != seen { divergence = .unchecked }
-        followed = seen
+        if let lastFollowed, lastFollowed != seen { divergence = .unchecked }
+        lastFollowed = seen
     }
 
-    private mutating func noteOwnLock(in cluster: Cluster, _ now: Observation) {
-        if cluster.leaderName != now.me || now.server.isPrimary || now.settings.isStandbyCluster {
+    private mutating func recordOwnLock(in cluster: Cluster, _ observation: Observation) {
+        if cluster.leaderName != observation.me || observation.server.isPrimary || observation.settings.isStandbyCluster {
             isLockUnverified = nil
-        } else if !now.lease.isValid(at: now.now), bootstrap == .notOurs {
+        } else if !observation.lease.isValid(at: observation.now), bootstrap == .inactive {
             isLockUnverified = true
         }
     }
 
     /// Records that a job has started.
-    package mutating func began(_ job: Job, at now: Moment) {
+    package mutating func recordJobStart(_ job: Job, at now: Moment) {
         if job == .promote || job == .start(.primary) { isLockUnverified = nil }
         switch job {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
-        case .demote: bootstrap = .notOurs
+        case .demote: bootstrap = .inactive
         case .start(.standby(let upstream)):
             target = upstream
             // Clear the old role, because the rules would otherwise treat this server as a second primary.
@@ -238,16 +238,16 @@ extension Memory {
         case .start(.primary): target = nil
         case .promote:
             target = nil
-            ownTimeline = .awaited
+            ownTimeline = .pending
         case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots, .upgrade:
             break
         }
     }
 
     /// Records that a job has ended.
-    package mutating func ended(_ job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
+    package mutating func recordJobEnd(_ job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
         let failure: String? = if case .failed(let why) = outcome { why } else { nil }
-        let setback = failure.map { Failure(why: $0, at: now) }
+        let failureRecord = failure.map { Failure(reason: $0, at: now) }
         switch job {
         case .bootstrap:
             bootstrap = outcome == .succeeded ? .finished : .failed(failure ?? "it was called off")
@@ -256,8 +256,8 @@ extension Memory {
             divergence = .none
             if outcome == .succeeded { role = .standbyLeader }
         case .clone, .reinitialize, .reinitializeFromLeader:
-            cloneFailure = setback
-            unfinishedCopy = outcome == .succeeded ? job : nil
+            cloneFailure = failureRecord
+            unstartedClone = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
             // After a failure, the old data might still exist.
             if outcome == .succeeded { ownTimeline = nil }
@@ -265,12 +265,12 @@ extension Memory {
             crashedAt = nil
             role = outcome == .succeeded ? .replica : role
         case .start, .restart:
-            startFailure = setback
-            unfinishedCopy = nil
+            startFailure = failureRecord
+            unstartedClone = nil
             wasRunning = false
             if job == .start(.standbyLeader), outcome == .succeeded { role = .standbyLeader }
         case .promote:
-            if failure != nil { noRaceUntil = now + settings.ttl }
+            if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
         case .demote:
             // A server that could not be stopped keeps its role, and has to be stopped again.
@@ -278,7 +278,7 @@ extension Memory {
             mayInheritPromotion = false
             // The old primary might have WAL that no replica received (HA-145), on a timeline that an earlier agent
             // created.
-            if role == .primary, ownTimeline == nil { ownTimeline = .left }
+            if role == .primary, ownTimeline == nil { ownTimeline = .inheritedUnknown }
             role = .demoted
             stoppedSince = now
             divergence = .unchecked
@@ -318,37 +318,37 @@ extension Memory {
     /// Returns the last history row if this member is on a different timeline with the same ID. That is the case if its
     /// own history file has another switchpoint, or if this member created the timeline independently of the recorded
     /// one.
-    package func twin(of cluster: Cluster?, me: MemberName, ownBeginning: TimelineHistory.Row?) -> TimelineHistory.Row?
+    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, timelineOrigin: TimelineHistory.Row?) -> TimelineHistory.Row?
     {
         guard let row = cluster?.history?.rows.last else { return nil }
-        if let own = ownBeginning, own.timeline == row.timeline, own.switchpoint != row.switchpoint {
+        if let own = timelineOrigin, own.timeline == row.timeline, own.switchpoint != row.switchpoint {
             return row
         }
-        guard let maker = row.newLeader, maker != me else { return nil }
+        guard let creator = row.newLeader, creator != me else { return nil }
         switch ownTimeline {
-        case .begun(let own) where own == row.timeline.next: return row
+        case .created(let own) where own == row.timeline.next: return row
         // The member might have been renamed. Equal timestamps show that it created the recorded timeline itself.
-        case .found(let own) where own == row.timeline.next:
-            guard let time = row.time, let ownTime = ownBeginning?.time, time != ownTime else { return nil }
+        case .inherited(let own) where own == row.timeline.next:
+            guard let time = row.time, let ownTime = timelineOrigin?.time, time != ownTime else { return nil }
             return row
         default: return nil
         }
     }
 
     /// Returns the job to report to operators. The first start of a clone is reported as part of the clone job.
-    package func whole(of job: Job) -> Job {
-        if case .start = job { unfinishedCopy ?? job } else { job }
+    package func reportedJob(for job: Job) -> Job {
+        if case .start = job { unstartedClone ?? job } else { job }
     }
 
     /// Whether the job starts a replica after a demotion, as opposed to after a crash.
-    func comesBackAfterDemotion(by job: Job) -> Bool {
-        if case .start(.standby) = job { role == .demoted && crashedAt == nil && unfinishedCopy == nil } else { false }
+    func isStartAfterDemotion(_ job: Job) -> Bool {
+        if case .start(.standby) = job { role == .demoted && crashedAt == nil && unstartedClone == nil } else { false }
     }
 
     /// Records that the previous agent left a leader lock or a lease behind.
-    package mutating func formerAgentHasLed() { mayInheritPromotion = mayInheritPromotion ?? true }
+    package mutating func recordInheritedLeadership() { mayInheritPromotion = mayInheritPromotion ?? true }
     /// Records the role that was announced.
-    package mutating func announced(_ role: MemberRole) { self.role = role }
+    package mutating func recordRole(_ role: MemberRole) { self.role = role }
     /// Marks the bootstrap as over, whether or not it succeeded.
-    package mutating func bootstrapClosed() { bootstrap = .notOurs }
+    package mutating func endBootstrap() { bootstrap = .inactive }
 }

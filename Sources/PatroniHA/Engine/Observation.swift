@@ -10,7 +10,7 @@ package struct Observation: Sendable, Hashable, Codable {
     package var me: MemberName
     package var tags: Tags
     package var settings: ClusterSettings
-    package var store: StoreView
+    package var dcs: DCSView
     /// The last cluster state that had a leader. Member keys expire together with the leader lock, so a race among the
     /// remaining members would omit some (HA-383).
     package var lastClusterWithLeader: Cluster?
@@ -18,9 +18,9 @@ package struct Observation: Sendable, Hashable, Codable {
     package var server: ServerStatus
     /// The history file entry at which the running server's timeline began. It is nil on timeline 1 or if the file is
     /// unreadable.
-    package var ownBeginning: TimelineHistory.Row?
+    package var timelineOrigin: TimelineHistory.Row?
     /// The running job, if any. At most one job runs at a time.
-    package var job: JobUnderway?
+    package var job: RunningJob?
     package var lease: Lease
     /// This member has a `bootstrap` section and is allowed to create the cluster (CFG-122).
     package var mayBootstrap: Bool
@@ -46,16 +46,16 @@ package struct Observation: Sendable, Hashable, Codable {
     package var suspendedSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case now, wallTime, me, tags, settings, store, lastClusterWithLeader, directory, server, ownBeginning, job
+        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, directory, server, timelineOrigin = "ownBeginning", job
         case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamObstacle, watchdogProblem, isShuttingDown
         case failsafe, sealing, nameConflict, rollback, hasPromotionRequest, suspendedSince
     }
 
     package init(
         now: Moment, wallTime: WallTime, me: MemberName, tags: Tags = Tags(),
-        settings: ClusterSettings = ClusterSettings(), store: StoreView, lastClusterWithLeader: Cluster? = nil,
-        directory: DataDirectory, server: ServerStatus, ownBeginning: TimelineHistory.Row? = nil,
-        job: JobUnderway? = nil,
+        settings: ClusterSettings = ClusterSettings(), dcs: DCSView, lastClusterWithLeader: Cluster? = nil,
+        directory: DataDirectory, server: ServerStatus, timelineOrigin: TimelineHistory.Row? = nil,
+        job: RunningJob? = nil,
         lease: Lease = .none,
         mayBootstrap: Bool = true, mayCloneWithoutLeader: Bool = false, missingSlots: [String] = [],
         isShuttingDown: Bool = false, failsafe: FailsafeView = FailsafeView()
@@ -65,11 +65,11 @@ package struct Observation: Sendable, Hashable, Codable {
         self.me = me
         self.tags = tags
         self.settings = settings
-        self.store = store
+        self.dcs = dcs
         self.lastClusterWithLeader = lastClusterWithLeader
         self.directory = directory
         self.server = server
-        self.ownBeginning = ownBeginning
+        self.timelineOrigin = timelineOrigin
         self.job = job
         self.lease = lease
         self.mayBootstrap = mayBootstrap
@@ -81,14 +81,14 @@ package struct Observation: Sendable, Hashable, Codable {
 }
 
 /// The result of reading the DCS in this HA cycle.
-package enum StoreView: Sendable, Hashable, Codable {
+package enum DCSView: Sendable, Hashable, Codable {
     /// The case is indirect because an HA cycle copies its observation dozens of times, and a cluster is expensive to
     /// copy.
     indirect case cluster(Cluster)
     /// The DCS did not respond, so the current leader is unknown.
-    case silent(StoreFailure)
+    case unreachable(DCSError)
 
-    private enum CodingKeys: String, CodingKey { case cluster, silent }
+    private enum CodingKeys: String, CodingKey { case cluster, unreachable = "silent" }
 }
 
 /// The time until which this member can assume that it holds the leader lock. It is measured from before the renewal
@@ -106,37 +106,37 @@ package enum Lease: Sendable, Hashable, Codable {
 }
 
 /// A job that is running concurrently with the HA loop.
-package struct JobUnderway: Sendable, Hashable, Codable {
+package struct RunningJob: Sendable, Hashable, Codable {
     package var job: Job
     package var since: Moment
     /// The job can no longer be undone, as when PostgreSQL has received a promotion request.
-    package var isPastReturn: Bool
+    package var isIrreversible: Bool
 
-    private enum CodingKeys: String, CodingKey { case job, since, isPastReturn }
+    private enum CodingKeys: String, CodingKey { case job, since, isIrreversible = "isPastReturn" }
 
-    package init(job: Job, since: Moment, isPastReturn: Bool = false) {
+    package init(job: Job, since: Moment, isIrreversible: Bool = false) {
         self.job = job
         self.since = since
-        self.isPastReturn = isPastReturn
+        self.isIrreversible = isIrreversible
     }
 }
 
 /// The results of the queries and actions that the rules requested in this HA cycle.
-package struct Facts: Sendable, Hashable {
+package struct CycleFacts: Sendable, Hashable {
     /// The status that each other member reported.
     package var peers: [PeerStatus]?
     /// The queried members that can still reach the leader.
-    package var hearing: [MemberName]?
+    package var membersReachingLeader: [MemberName]?
     /// Whether the running replica has the correct upstream.
     package var upstream: UpstreamState?
     /// The result of the final check of an unresponsive primary.
     package var liveness: Liveness?
-    package var renewal: LeaderKeyOutcome?
-    package var acquisition: LeaderKeyOutcome?
+    package var renewal: LeaderLockOutcome?
+    package var acquisition: LeaderLockOutcome?
     /// The other members' responses to the failsafe request.
-    package var failsafe: FailsafeAnswers?
+    package var failsafe: FailsafeResponses?
     /// The outcome of the attempt to create the `initialize` key.
-    package var claim: WriteOutcome?
+    package var initializeClaim: WriteOutcome?
     /// The actions performed in this HA cycle, in order.
     package var performed: [Action] = []
 
@@ -145,7 +145,7 @@ package struct Facts: Sendable, Hashable {
 
 /// Whether the recovery settings of the running replica match the desired ones.
 package enum UpstreamState: String, Sendable, Hashable, Codable {
-    case asWanted
+    case upToDate = "asWanted"
     /// A reload is enough to apply the desired settings.
     case needsReload
     case needsRestart

@@ -9,7 +9,7 @@ extension Reason {
     package func text(_ me: MemberName) -> String {
         switch self {
         case .leading: "no action. I am (\(me)), the leader with the lock"
-        case .leadingWithoutKeyWhilePaused: "continue to run as primary without lock"
+        case .primaryWithoutLockWhilePaused: "continue to run as primary without lock"
         case .loginRefused(let leader, let refusal):
             (leader == me ? Reason.leading : .following(leader: leader)).text(me) + ". \(refusal)"
         case .following(let leader): "no action. I am (\(me)), a secondary, and following a leader (\(leader))"
@@ -28,10 +28,10 @@ extension Reason {
         case .promotedByAcquiring: "promoted self to leader by acquiring session lock"
         case .promotedByHolding: "promoted self to leader because I had the session lock"
         case .acquiredAsPrimary: "acquired session lock as a leader"
-        case .keepingTheKey(let job): "updated leader lock during \(job.name)"
+        case .renewedLock(let job): "updated leader lock during \(job.name)"
         case .startingAfterDemotion: "starting after demotion in progress"
         case .jobInProgress(let job): "\(job.name) in progress"
-        case .lookingAgain: "a task was called off, looking again"
+        case .recheckingAfterCancel: "a task was called off, looking again"
         case .waitingToBecomePrimary: "waiting to become primary after promote..."
         case .changingUpstream(.member(let member)):
             "no action. I am (\(me)), a secondary, and following a leader (\(member)), changing primary_conninfo"
@@ -46,7 +46,7 @@ extension Reason {
         case .copyingSlots(let names):
             "Copying logical slots [\(names.map { "'\($0)'" }.joined(separator: ", "))] from the primary"
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
-        case .reinitializingWithoutLog(let why): "reinitializing because the WAL that is needed next is gone: \(why)"
+        case .reinitializingMissingWAL(let why): "reinitializing because the WAL that is needed next is gone: \(why)"
         default:
             raceText(me) ?? sealingText() ?? demotionText(me) ?? startText(me) ?? bootstrapText(me) ?? identityText(me)
                 ?? requestText(me)
@@ -97,7 +97,7 @@ extension Reason {
             "following a different leader because i am not the healthiest node: I may have let "
                 + others.map(\.text).joined(separator: " or ")
                 + " go on without the DCS before I was restarted, waiting until that ends"
-        case .promisedToWait(let leader):
+        case .boundByFailsafePromise(let leader):
             "not promoting: I have let \(leader) go on without the DCS, waiting until that ends"
         case .notSynchronous:
             "following a different leader because i am not the healthiest node: I am not a synchronous standby"
@@ -111,24 +111,24 @@ extension Reason {
 
     private func sealingText() -> String? {
         switch self {
-        case .leaderMissed(let leader):
+        case .leaderUnreachable(let leader):
             "nothing is heard of the leader (\(leader)), neither of its agent nor of its PostgreSQL"
-        case .leaderHeard(let leader, let other):
+        case .leaderReachable(let leader, let other):
             "nothing is heard of the leader (\(leader)) here, but \(other) hears it: it stays the leader"
-        case .leavesFormerLeader: "receiving nothing more from the leader that has lost its lock"
+        case .disconnectingFromFormerLeader: "receiving nothing more from the leader that has lost its lock"
         case .sealed(let leader): "giving the silent leader (\(leader)) up"
         case .tooFewSeals(let count, let needed):
             "waiting for more synchronous standbys to give the silent leader up: \(count) have, \(needed) are needed"
-        case .leavesTakeover(let other): "\(other) takes over from the silent leader"
+        case .yieldingTakeover(let other): "\(other) takes over from the silent leader"
         case .enoughSeals(let members, let needed):
             "taking over from the silent leader: \(members.map(\.text).joined(separator: " and ")) "
                 + "\(members.count == 1 ? "has" : "have") given it up (\(needed) needed), and no acknowledged commit is missing here"
         case .mostAdvancedSuccessor:
             "taking over from the silent leader: no standby that answers has more WAL; commits that the leader had not sent are lost"
-        case .leadsInSync: "taking over from the silent leader: /sync names this member already"
+        case .alreadyLeaderInSyncKey: "taking over from the silent leader: /sync names this member already"
         case .promotedBySeals:
             "promoted self to leader in place of the silent one, without waiting for its lock to expire"
-        case .unheard(let others):
+        case .unreachable(let others):
             "demoting self because \(others.map(\.text).joined(separator: ", ")) can't reach this primary and can lead without it"
         case .replaced(let other): "demoting self because \(other) has taken over"
         default: nil
@@ -137,13 +137,13 @@ extension Reason {
 
     private func demotionText(_ me: MemberName) -> String? {
         switch self {
-        case .demotedWithoutKey: "demoting self because I do not have the lock and I was a leader"
+        case .demotedWithoutLock: "demoting self because I do not have the lock and I was a leader"
         case .demotedByLosingRace: "demoted self after trying and failing to obtain lock"
         case .demotedByFailedUpdate: "demoted self because failed to update leader lock in DCS"
         case .demotedNotHealthiest: "demoting self because i am not the healthiest node"
         case .demotedNotAllowed: "demoting self because I am not allowed to become primary"
         case .demotedWithoutWatchdog(let why): "Demoting self because watchdog could not be activated: \(why)"
-        case .demotedStoreGone: "demoted self because DCS is not accessible and I was a leader"
+        case .demotedDCSUnreachable: "demoted self because DCS is not accessible and I was a leader"
         case .cannotBePrimary(holdsKey: true): "cannot be a real primary in standby cluster"
         case .cannotBePrimary(holdsKey: false): "cannot be a real primary in a standby cluster"
         case .leaderKeyGone: "the leader key is gone from the DCS, looking whether it may be taken again"
@@ -151,8 +151,8 @@ extension Reason {
         case .continuingWhilePaused: "continue to run as primary after failing to update leader lock in DCS"
         case .promotionLost: "lost leader before promote"
         case .jobLost(let job): "lost leader lock during \(job.name)"
-        case .storeSilent(let failure): "DCS is not accessible: \(failure)"
-        case .storeSilentLeaseValid(let left, let failure):
+        case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
+        case .dcsUnreachableLeaseValid(let left, let failure):
             "DCS is not accessible, the leader lock is still good for \(left.wholeSeconds) s: \(failure)"
         case .continuingInFailsafe:
             "continue to run as a leader because failsafe mode is enabled and all members are accessible"
@@ -168,7 +168,7 @@ extension Reason {
     private func startText(_ me: MemberName) -> String? {
         switch self {
         case .startingPrimary: "starting primary after failure"
-        case .startingWithKey: "starting as readonly because i had the session lock"
+        case .startingWithLock: "starting as readonly because i had the session lock"
         case .startingAsSecondary: "starting as a secondary"
         case .startingAsStandbyLeader: "starting as a standby leader because i had the session lock"
         case .followingRemoteMember: "trying to follow a remote member because standby cluster is unhealthy"
@@ -177,26 +177,26 @@ extension Reason {
         case .startFailed(let why): "failed to start postgres: \(why)"
         case .stoppedToFailOver: "stopped PostgreSQL to fail over after a crash"
         case .stoppedStartTimeout: "stopped PostgreSQL because of startup timeout"
-        case .promotionStandsStill:
-            "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayPatience.wholeSeconds) s, and another member can take over"
+        case .promotionStalled:
+            "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayStallTimeout.wholeSeconds) s, and another member can take over"
         case .inheritedPromotion:
             "restarting PostgreSQL: the agent before this one held the leader key, and may have told it to promote"
         case .suspendedTooLong:
             "restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another member cannot be ruled out"
-        case .stoppedStartLostKey: "stopped PostgreSQL while starting up because leader key was lost"
+        case .stoppedStartLostLock: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"
         case .startTimeoutNoFailover:
             "primary start has timed out, but continuing to wait because failover is not possible"
         case .starting: "PostgreSQL is still starting up"
         case .notRunningWhilePaused: "postgres is not running"
         case .releasedNotRunning: "removed leader lock because postgres is not running"
-        case .serverDoesNotAnswer(let why): "Error communicating with PostgreSQL. Will try again later: \(why)"
+        case .serverUnresponsive(let why): "Error communicating with PostgreSQL. Will try again later: \(why)"
         case .stoppedUnresponsive:
             "stopped PostgreSQL because it did not answer for half a ttl and another member can take over"
         case .rewinding(let leader): "running pg_rewind from \(leader)"
         case .rewindFailed(let why): "pg_rewind failed: \(why)"
-        case .needsCopy(let why):
-            "this member's data can't follow the leader and needs to be copied anew \(CopyAdvice.mark): \(why)"
+        case .needsReinit(let why):
+            "this member's data can't follow the leader and needs to be copied anew \(ReinitAdvice.marker): \(why)"
         case .rewindPostponed(let leader): "pg_rewind from \(leader) could not be done yet, it will be tried again"
         default: nil
         }
@@ -261,7 +261,7 @@ extension Reason {
         case .waitingAfterRestore(let leader, let left):
             "the DCS has lost recent changes, and \"\(leader)\" might still be the primary; waiting \(left.wholeSeconds) s for its lease to expire"
         case .unconfirmedAfterRestore(let names):
-            "the DCS has lost recent changes, and this member might lack acknowledged commits; waiting for \(names.map(\.text).listed("or")), or for a manual failover"
+            "the DCS has lost recent changes, and this member might lack acknowledged commits; waiting for \(names.map(\.text).joinedAsList("or")), or for a manual failover"
         default: nil
         }
     }
@@ -269,17 +269,17 @@ extension Reason {
     private func requestText(_ me: MemberName) -> String {
         switch self {
         case .awaitingSchedule(let time): "Awaiting switchover at \(time.iso)"
-        case .demotingOnRequest(let request): "\(request.word): demoting myself"
-        case .requestNotForUs(let request):
-            "\(request.word): leader name does not match: \(request.leader?.text ?? "") != \(me)"
-        case .requestToOurselves(let request):
-            "\(request.word): I am already the leader, no need to \(request.isSwitchover ? "switchover" : "failover")"
+        case .demotingOnRequest(let request): "\(request.operationName): demoting myself"
+        case .requestLeaderMismatch(let request):
+            "\(request.operationName): leader name does not match: \(request.leader?.text ?? "") != \(me)"
+        case .requestTargetsSelf(let request):
+            "\(request.operationName): I am already the leader, no need to \(request.isSwitchover ? "switchover" : "failover")"
         case .requestNeedsCandidate(let request):
             "\(request.isSwitchover ? "Switchover" : "Manual Failover") is possible only to a specific candidate in a paused state"
         case .requestStale(let request):
             "Found a stale switchover value, cleaning up: \(request.scheduledAt?.iso ?? "")"
         case .noHealthyCandidate(let request, let obstacles):
-            "\(request.word): no healthy members found, \(request.isSwitchover ? "switchover" : "failover") is not possible"
+            "\(request.operationName): no healthy members found, \(request.isSwitchover ? "switchover" : "failover") is not possible"
                 + obstacles.sorted { $0.key < $1.key }.map { "; \($0.key) \($0.value)" }.joined()
         case .requestFulfilled: "the request has been fulfilled"
         case .tooManySteps: "this turn did not come to an end; the next one starts over"

@@ -7,7 +7,7 @@ import PatroniSupport
 package enum Reason: Sendable, Hashable, Codable {
     // Leading and following
     case leading
-    case leadingWithoutKeyWhilePaused
+    case primaryWithoutLockWhilePaused
     /// PostgreSQL is running normally but rejects the agent's connection.
     case loginRefused(leader: MemberName, LoginRefusal)
     case following(leader: MemberName)
@@ -23,11 +23,11 @@ package enum Reason: Sendable, Hashable, Codable {
     case promotedByAcquiring
     case promotedByHolding
     case acquiredAsPrimary
-    case keepingTheKey(during: Job)
+    case renewedLock(during: Job)
     case jobInProgress(Job)
     /// A former primary is starting as a replica.
     case startingAfterDemotion
-    case lookingAgain
+    case recheckingAfterCancel
     case waitingToBecomePrimary
     case changingUpstream(FollowTarget)
     case resumingReplay
@@ -37,7 +37,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case waitingForCheckpoint(MemberName)
     case divergenceUnknown(String)
     case reinitializingDiverged
-    case reinitializingWithoutLog(String)
+    case reinitializingMissingWAL(String)
     case copyingSlots([String])
 
     // The leader race
@@ -53,53 +53,53 @@ package enum Reason: Sendable, Hashable, Codable {
     case backingOff
     case healthiest
     case lostRace
-    case raceUndecided(StoreFailure)
+    case raceUndecided(DCSError)
     case yieldingTo(MemberName)
     case notSynchronous
     case raceBackoff(left: Duration)
     case notInFailsafeMap
     case mayHavePromised([MemberName])
-    case promisedToWait(MemberName)
+    case boundByFailsafePromise(MemberName)
     case tooFewVotes(Int, quorum: Int)
 
     // Sealed failover
-    case leaderMissed(MemberName)
-    case leaderHeard(MemberName, by: MemberName)
+    case leaderUnreachable(MemberName)
+    case leaderReachable(MemberName, by: MemberName)
     case sealed(against: MemberName)
     /// This member's final LSN is needed for the election, so it must not receive any more WAL.
-    case leavesFormerLeader
+    case disconnectingFromFormerLeader
     case tooFewSeals(Int, needed: Int)
-    case leavesTakeover(to: MemberName)
+    case yieldingTakeover(to: MemberName)
     case enoughSeals([MemberName], needed: Int)
     case mostAdvancedSuccessor
-    case leadsInSync
+    case alreadyLeaderInSyncKey
     case promotedBySeals
-    case unheard(by: [MemberName])
+    case unreachable(by: [MemberName])
     case replaced(by: MemberName)
 
     // Losing the leadership
-    case demotedWithoutKey
+    case demotedWithoutLock
     case demotedByLosingRace
     case demotedByFailedUpdate
     case demotedNotHealthiest
     case demotedNotAllowed
     case demotedWithoutWatchdog(String)
-    case demotedStoreGone
+    case demotedDCSUnreachable
     case cannotBePrimary(holdsKey: Bool)
     case notPromotingFailedUpdate
     case leaderKeyGone
     case continuingWhilePaused
     case promotionLost
     case jobLost(Job)
-    case storeSilent(StoreFailure)
-    case storeSilentLeaseValid(left: Duration, StoreFailure)
+    case dcsUnreachable(DCSError)
+    case dcsUnreachableLeaseValid(left: Duration, DCSError)
     case continuingInFailsafe
     case failsafeNotAccepted(left: Duration, [MemberName: String])
     case releasedNotPrimary
 
     // Starting and stopping
     case startingPrimary
-    case startingWithKey
+    case startingWithLock
     case startingAsSecondary
     case startingAsStandbyLeader
     case followingRemoteMember
@@ -108,27 +108,27 @@ package enum Reason: Sendable, Hashable, Codable {
     case startFailed(String)
     case stoppedToFailOver
     case stoppedStartTimeout
-    case promotionStandsStill
+    case promotionStalled
     case inheritedPromotion
     case suspendedTooLong
-    case stoppedStartLostKey
+    case stoppedStartLostLock
     case stillStarting(left: Duration)
     case startTimeoutNoFailover
     case starting
     case notRunningWhilePaused
     case releasedNotRunning
-    case serverDoesNotAnswer(String)
+    case serverUnresponsive(String)
     case stoppedUnresponsive
     case rewinding(HistorySource)
     case rewindFailed(String)
-    case needsCopy(String)
+    case needsReinit(String)
     case rewindPostponed(HistorySource)
 
     // Bootstrap
     case bootstrapping
     case bootstrappingStandbyLeader
     case lostInitializeRace
-    case initializeUnknown(StoreFailure)
+    case initializeUnknown(DCSError)
     case waitingForLeaderToBootstrap
     case waitingForStandbyLeaderToBootstrap
     case cloning(CloneSource)
@@ -162,7 +162,7 @@ package enum Reason: Sendable, Hashable, Codable {
     /// The leader lock has this member's name, but another agent acquired it.
     case lockHeldByOtherAgent
     /// This agent has not won the lock that has its name, and the member is not eligible.
-    case releasedUnverifiedLock(Obstacle)
+    case releasedUnverifiedLock(PromotionObstacle)
     /// A member allows a primary with this member's name to continue in failsafe mode.
     case otherAgentInFailsafe
     case waitingInEmptyDCS(left: Duration)
@@ -177,35 +177,35 @@ package enum Reason: Sendable, Hashable, Codable {
     // Switchover and failover
     case awaitingSchedule(ScheduledTime)
     case demotingOnRequest(FailoverRequest)
-    case requestNotForUs(FailoverRequest)
-    case requestToOurselves(FailoverRequest)
+    case requestLeaderMismatch(FailoverRequest)
+    case requestTargetsSelf(FailoverRequest)
     case requestNeedsCandidate(FailoverRequest)
     case requestStale(FailoverRequest)
-    case noHealthyCandidate(FailoverRequest, [MemberName: Obstacle])
+    case noHealthyCandidate(FailoverRequest, [MemberName: PromotionObstacle])
     case requestFulfilled
 
     case tooManySteps
 
     private enum CodingKeys: String, CodingKey {
-        case leading, leadingWithoutKeyWhilePaused, loginRefused, following, notStreaming, followingNobody
+        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following, notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
         case standbyLeaderByAcquiring, standbyLeaderByHolding, noLongerStandbyLeader, promotedByAcquiring
-        case promotedByHolding, acquiredAsPrimary, keepingTheKey, jobInProgress, startingAfterDemotion, lookingAgain
+        case promotedByHolding, acquiredAsPrimary, renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion, recheckingAfterCancel = "lookingAgain"
         case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForSuccessor
-        case comparing, waitingForCheckpoint, divergenceUnknown, reinitializingDiverged, reinitializingWithoutLog
+        case comparing, waitingForCheckpoint, divergenceUnknown, reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
         case copyingSlots, notAllowedToLead, withoutWatchdog, releasedWithoutWatchdog, olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOff, healthiest, lostRace
-        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHavePromised, promisedToWait
-        case tooFewVotes, leaderMissed, leaderHeard, sealed, leavesFormerLeader, tooFewSeals, leavesTakeover
-        case enoughSeals, mostAdvancedSuccessor, leadsInSync, promotedBySeals, unheard, replaced, demotedWithoutKey
+        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHavePromised, boundByFailsafePromise = "promisedToWait"
+        case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachable = "leaderHeard", sealed, disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
+        case enoughSeals, mostAdvancedSuccessor, alreadyLeaderInSyncKey = "leadsInSync", promotedBySeals, unreachable = "unheard", replaced, demotedWithoutLock = "demotedWithoutKey"
         case demotedByLosingRace, demotedByFailedUpdate, demotedNotHealthiest, demotedNotAllowed, demotedWithoutWatchdog
-        case demotedStoreGone, cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone, continuingWhilePaused
-        case promotionLost, jobLost, storeSilent, storeSilentLeaseValid, continuingInFailsafe, failsafeNotAccepted
-        case releasedNotPrimary, startingPrimary, startingWithKey, startingAsSecondary, startingAsStandbyLeader
+        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone, continuingWhilePaused
+        case promotionLost, jobLost, dcsUnreachable = "storeSilent", dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
+        case releasedNotPrimary, startingPrimary, startingWithLock = "startingWithKey", startingAsSecondary, startingAsStandbyLeader
         case followingRemoteMember, startedReadOnly, releasedAfterFailedStart, startFailed, stoppedToFailOver
-        case stoppedStartTimeout, promotionStandsStill, inheritedPromotion, suspendedTooLong, stoppedStartLostKey
+        case stoppedStartTimeout, promotionStalled = "promotionStandsStill", inheritedPromotion, suspendedTooLong, stoppedStartLostLock = "stoppedStartLostKey"
         case stillStarting, startTimeoutNoFailover, starting, notRunningWhilePaused, releasedNotRunning
-        case serverDoesNotAnswer, stoppedUnresponsive, rewinding, rewindFailed, needsCopy, rewindPostponed
+        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsive, rewinding, rewindFailed, needsReinit = "needsCopy", rewindPostponed
         case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeUnknown
         case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, emptyWhilePaused
         case releasedEmptyDirectory, releasedInaccessibleDirectory, releasedUnreadableDirectory, directoryVanished
@@ -214,27 +214,27 @@ package enum Reason: Sendable, Hashable, Codable {
         case writingInitialize, upgrading, hasOldDatabase, copyingUpgraded, restoringConfiguration, recordingHistory
         case lockHeldByOtherAgent, releasedUnverifiedLock, otherAgentInFailsafe, waitingInEmptyDCS, reclaimingLock
         case repairingRestoredKeys, releasedRestoredLock, waitingAfterRestore, unconfirmedAfterRestore, awaitingSchedule
-        case demotingOnRequest, requestNotForUs, requestToOurselves, requestNeedsCandidate, requestStale
+        case demotingOnRequest, requestLeaderMismatch = "requestNotForUs", requestTargetsSelf = "requestToOurselves", requestNeedsCandidate, requestStale
         case noHealthyCandidate, requestFulfilled, tooManySteps
     }
     private enum LoginRefusedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
     private enum NotStreamingCodingKeys: String, CodingKey { case leader, _1 }
-    private enum KeepingTheKeyCodingKeys: String, CodingKey { case during }
+    private enum RenewedLockCodingKeys: String, CodingKey { case during }
     private enum ComparingCodingKeys: String, CodingKey { case with }
     private enum OlderTimelineCodingKeys: String, CodingKey { case own, recorded }
     private enum PeerHasPriorityCodingKeys: String, CodingKey { case _0, theirs, ours }
     private enum RaceBackoffCodingKeys: String, CodingKey { case left }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, quorum }
-    private enum LeaderHeardCodingKeys: String, CodingKey { case _0, by }
+    private enum LeaderReachableCodingKeys: String, CodingKey { case _0, by }
     private enum SealedCodingKeys: String, CodingKey { case against }
     private enum TooFewSealsCodingKeys: String, CodingKey { case _0, needed }
-    private enum LeavesTakeoverCodingKeys: String, CodingKey { case to }
+    private enum YieldingTakeoverCodingKeys: String, CodingKey { case to }
     private enum EnoughSealsCodingKeys: String, CodingKey { case _0, needed }
-    private enum UnheardCodingKeys: String, CodingKey { case by }
+    private enum UnreachableCodingKeys: String, CodingKey { case by }
     private enum ReplacedCodingKeys: String, CodingKey { case by }
     private enum CannotBePrimaryCodingKeys: String, CodingKey { case holdsKey }
-    private enum StoreSilentLeaseValidCodingKeys: String, CodingKey { case left, _1 }
+    private enum DcsUnreachableLeaseValidCodingKeys: String, CodingKey { case left, _1 }
     private enum FailsafeNotAcceptedCodingKeys: String, CodingKey { case left, _1 }
     private enum StillStartingCodingKeys: String, CodingKey { case left }
     private enum ForeignSystemIdentifierCodingKeys: String, CodingKey { case own, cluster }
@@ -248,25 +248,25 @@ extension Reason {
     /// Whether the reason is logged as a warning, so that operators see it without reading the regular log lines.
     package var isWarning: Bool {
         switch self {
-        case .loginRefused, .notStreaming, .standbyLeadingNotStreaming, .reinitializingWithoutLog,
-            .reinitializingDiverged, .needsCopy,
+        case .loginRefused, .notStreaming, .standbyLeadingNotStreaming, .reinitializingMissingWAL,
+            .reinitializingDiverged, .needsReinit,
             .rewindFailed, .cloneFailed, .bootstrapFailed, .startFailed:
             true
-        case .demotedWithoutKey, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
-            .demotedNotAllowed, .demotedStoreGone, .demotedWithoutWatchdog, .withoutWatchdog,
+        case .demotedWithoutLock, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
+            .demotedNotAllowed, .demotedDCSUnreachable, .demotedWithoutWatchdog, .withoutWatchdog,
             .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
             true
         case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
             .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore, .otherAgentInFailsafe,
             .waitingInEmptyDCS:
             true
-        case .storeSilent, .storeSilentLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced,
+        case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
+        case .leaderUnreachable, .leaderReachable, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .unreachable, .replaced,
             .mostAdvancedSuccessor:
             true
-        case .stoppedToFailOver, .stoppedStartTimeout, .promotionStandsStill, .stoppedStartLostKey,
+        case .stoppedToFailOver, .stoppedStartTimeout, .promotionStalled, .stoppedStartLostLock,
             .stoppedUnresponsive, .inheritedPromotion, .suspendedTooLong,
-            .serverDoesNotAnswer, .releasedAfterFailedStart:
+            .serverUnresponsive, .releasedAfterFailedStart:
             true
         case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,
             .releasedInaccessibleDirectory, .releasedUnreadableDirectory, .releasedForeignIdentifier:
@@ -280,7 +280,7 @@ extension Reason {
         switch directory {
         case .inaccessible: .releasedInaccessibleDirectory
         case .unreadable: .releasedUnreadableDirectory
-        case .empty, .holds: .releasedEmptyDirectory
+        case .empty, .initialized: .releasedEmptyDirectory
         }
     }
 }

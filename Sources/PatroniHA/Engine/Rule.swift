@@ -3,10 +3,10 @@
 /// The input of the rules: the observation, the facts gathered in this HA cycle, and the state from earlier cycles.
 package struct Situation: Sendable {
     package let observation: Observation
-    package let memory: Memory
-    package let facts: Facts
+    package let memory: RuleMemory
+    package let facts: CycleFacts
 
-    package init(_ observation: Observation, _ memory: Memory, _ facts: Facts = Facts()) {
+    package init(_ observation: Observation, _ memory: RuleMemory, _ facts: CycleFacts = CycleFacts()) {
         self.observation = observation
         self.memory = memory
         self.facts = facts
@@ -18,12 +18,12 @@ package struct Situation: Sendable {
 package struct Rule: Sendable {
     package let name: String
     /// Explains in one sentence why the rule exists. It is included in the generated documentation.
-    package let sentence: String
+    package let explanation: String
     let decide: @Sendable (Situation) -> Decision?
 
-    package init(_ name: String, _ sentence: String, decide: @escaping @Sendable (Situation) -> Decision?) {
+    package init(_ name: String, _ explanation: String, decide: @escaping @Sendable (Situation) -> Decision?) {
         self.name = name
-        self.sentence = sentence
+        self.explanation = explanation
         self.decide = decide
     }
 }
@@ -32,20 +32,20 @@ package struct Rule: Sendable {
 package struct RuleTable: Sendable {
     package let name: String
     /// Describes in one sentence when this table applies.
-    package let sentence: String
+    package let explanation: String
     let applies: @Sendable (Situation) -> Bool
     package let rules: [Rule]
     /// The full name of each rule, in the form `table/rule`.
-    private let paths: [String]
+    private let fullNames: [String]
 
     package init(
-        _ name: String, _ sentence: String, when applies: @escaping @Sendable (Situation) -> Bool, _ rules: [Rule]
+        _ name: String, _ explanation: String, when applies: @escaping @Sendable (Situation) -> Bool, _ rules: [Rule]
     ) {
         self.name = name
-        self.sentence = sentence
+        self.explanation = explanation
         self.applies = applies
         self.rules = rules
-        paths = rules.map { "\(name)/\($0.name)" }
+        fullNames = rules.map { "\(name)/\($0.name)" }
     }
 }
 
@@ -63,14 +63,14 @@ extension RuleTable {
     /// they must detect.
     package func without(_ names: Set<String>) -> RuleTable {
         RuleTable(
-            name, sentence, when: applies, zip(rules, paths).compactMap { names.contains($1) ? nil : $0 })
+            name, explanation, when: applies, zip(rules, fullNames).compactMap { names.contains($1) ? nil : $0 })
     }
 
     package func verdict(_ situation: Situation) -> Verdict? {
         guard applies(situation) else { return nil }
-        for place in rules.indices {
-            if let decision = rules[place].decide(situation) {
-                return Verdict(decision: decision, rule: paths[place])
+        for index in rules.indices {
+            if let decision = rules[index].decide(situation) {
+                return Verdict(decision: decision, rule: fullNames[index])
             }
         }
         return nil

@@ -10,27 +10,27 @@ extension Situation {
     package var server: ServerStatus { observation.server }
     package var running: RunningServer? { observation.server.running }
     package var isPrimary: Bool { observation.server.isPrimary }
-    package var mayLead: Bool { observation.tags.mayLead }
+    package var isEligibleForPromotion: Bool { observation.tags.isEligibleForPromotion }
     /// In maintenance mode no watchdog is required.
     package var watchdogProblem: String? { isPaused ? nil : observation.watchdogProblem }
     package var job: Job? { observation.job?.job }
 
     /// The cluster state, or nil if the DCS is unreachable.
-    package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
+    package var cluster: Cluster? { if case .cluster(let cluster) = observation.dcs { cluster } else { nil } }
     package var leader: MemberName? { cluster?.leaderName }
     package var isUnlocked: Bool { cluster?.isUnlocked ?? false }
-    package var holdsLeaderKey: Bool { leader == me }
+    package var holdsLeaderLock: Bool { leader == me }
     package var request: FailoverRequest? { cluster?.failover }
 
-    package var control: ControlData? { if case .holds(let control) = observation.directory { control } else { nil } }
+    package var control: ControlData? { if case .initialized(let control) = observation.directory { control } else { nil } }
     package var systemIdentifier: SystemIdentifier? { control?.systemIdentifier }
     package var timeline: Timeline? { running?.timeline ?? control?.timeline }
     package var position: LSN { running?.position ?? .zero }
 
     /// Whether this member's timeline has the recorded ID but was created by another promotion.
-    package var hasTwinTimeline: Bool {
+    package var hasConflictingTimeline: Bool {
         timeline != nil
-            && memory.twin(of: cluster, me: me, ownBeginning: observation.ownBeginning)?.timeline.next == timeline
+            && memory.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?.timeline.next == timeline
     }
 
     /// Whether PostgreSQL accepts writes or could do so at any time, because it is a running, starting or unresponsive
@@ -49,7 +49,7 @@ extension Situation {
     package var restartsAsPrimary: Bool {
         if let running { return running.isPrimary }
         guard memory.role == .primary else { return false }
-        if leaseLeft > .zero { return true }
+        if remainingLease > .zero { return true }
         guard isPaused, (leader ?? observation.lastClusterWithLeader?.leader?.name) == me else { return false }
         return !isOutsideSync && !isBehindHistory
     }
@@ -60,7 +60,7 @@ extension Situation {
 
     /// Whether `/sync` shows this member as the most recent leader. The timeline history can be older, if an operator
     /// promoted this member without the recorded timeline and it failed before recording its own.
-    package var hasLedLast: Bool { candidacy.hasLedLast(me) }
+    package var wasLastLeader: Bool { candidacy.wasLastLeader(me) }
 
     /// Whether the leader lock has been free for less than `span`.
     func isUnlocked(forLessThan span: Duration) -> Bool {
@@ -69,7 +69,7 @@ extension Situation {
 
     /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
     package var isBehindHistory: Bool {
-        guard !hasLedLast, let recorded = cluster?.timeline, let own = control?.newestTimeline else { return false }
+        guard !wasLastLeader, let recorded = cluster?.timeline, let own = control?.newestTimeline else { return false }
         return own < recorded
     }
 
@@ -89,14 +89,14 @@ extension Situation {
     /// Whether this cluster replicates from another cluster and has no primary of its own (HA-221).
     package var isStandbyCluster: Bool { settings.isStandbyCluster }
     /// Whether this member is running as the leader of a standby cluster.
-    package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderKey && running?.standby != nil }
+    package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderLock && running?.standby != nil }
     /// The desired upstream of this member, whether it is running or about to start (HA-134, HA-135).
     package var followTarget: FollowTarget { Following.target(self) }
 
-    package func did(_ action: Action) -> Bool { facts.performed.contains(action) }
+    package func hasPerformed(_ action: Action) -> Bool { facts.performed.contains(action) }
 
     /// The remaining validity of this member's lease, or zero if it has expired.
-    package var leaseLeft: Duration {
+    package var remainingLease: Duration {
         guard case .held(let until) = observation.lease, until > observation.now else { return .zero }
         return until - observation.now
     }
@@ -107,13 +107,13 @@ extension Situation {
 
     /// The other members that a leader race or switchover must query: those of the current cluster and of the last
     /// cluster that had a leader (HA-095).
-    package var others: [Member] {
-        Self.others(
+    package var otherMembers: [Member] {
+        Self.otherMembers(
             cluster: cluster, last: observation.lastClusterWithLeader, me: me,
             isFailsafe: settings.isFailsafeModeEnabled)
     }
 
-    package static func others(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false) -> [Member]
+    package static func otherMembers(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false) -> [Member]
     {
         var known: [MemberName: Member] = [:]
         // In failsafe mode, every member in the map is included, even if it has no member key (HA-092).
@@ -131,7 +131,7 @@ extension Situation {
     }
 
     /// Returns the remaining delay before a failed attempt is retried, or nil if the retry is due.
-    func backoff(_ failure: Memory.Failure) -> Duration? {
+    func backoff(_ failure: RuleMemory.Failure) -> Duration? {
         let due = failure.at + settings.loopWait
         return due > observation.now ? due - observation.now : nil
     }
@@ -144,13 +144,13 @@ extension Situation {
     /// Returns `decision` only if another member could be promoted. If the members have not been queried yet, requests
     /// that first.
     func whenFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
-        guard let peers = facts.peers else { return others.isEmpty ? nil : .ask(.statusOfPeers) }
-        return peers.contains { mayFollowUs($0.name) && obstacle(for: $0) == nil } ? decision() : nil
+        guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .ask(.statusOfPeers) }
+        return peers.contains { canBeSuccessor($0.name) && obstacle(for: $0) == nil } ? decision() : nil
     }
 
     /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can
     /// (HA-093).
-    private func mayFollowUs(_ name: MemberName) -> Bool {
+    private func canBeSuccessor(_ name: MemberName) -> Bool {
         guard settings.isSynchronous, settings.synchronousMode == .on, let sync = cluster?.sync, !sync.isEmpty else {
             return true
         }

@@ -12,22 +12,22 @@ package enum Rules {
         Suspension.table,
         DuplicateMember.table,
         Failsafe.table,
-        StoreSilent.table,
+        DCSOutage.table,
         RestoredDCS.table,
-        KeepingTheLeaderKey.table,
+        LeaderLockRenewal.table,
         JobInProgress.table,
         FinishingBootstrap.table,
         EmptyDataDirectory.table,
         Upgrading.table,
-        Identity.table,
+        SystemIdentifierCheck.table,
         UnverifiedLock.table,
         LeaderRepairs.table,
         SwitchingOver.table,
-        UnheardLeader.table,
+        IsolatedLeader.table,
         SealedFailover.table,
         StartingUp.table,
-        Recovery.table,
-        NotAnswering.table,
+        StoppedServer.table,
+        UnresponsiveServer.table,
         PausedReplay.table,
         LeaderRace.table,
         HoldingTheLock.table,
@@ -37,51 +37,51 @@ package enum Rules {
 
     /// Returns the verdict of the first matching rule among the tables that apply.
     package static func verdict(_ situation: Situation, _ tables: [RuleTable] = tables) -> Verdict? {
-        for place in tables.indices {
-            if let verdict = tables[place].verdict(situation) { return verdict }
+        for index in tables.indices {
+            if let verdict = tables[index].verdict(situation) { return verdict }
         }
         return nil
     }
 }
 
 /// The result of a query or action, which the agent passes back to the HA cycle.
-package enum Learned: Sendable, Hashable, Codable {
+package enum StepResult: Sendable, Hashable, Codable {
     case peers([PeerStatus])
     /// The members that can still reach the leader.
-    case hearing([MemberName])
+    case membersReachingLeader([MemberName])
     case upstream(UpstreamState)
     case liveness(Liveness)
     /// The members' responses in failsafe mode, and the resulting lease.
-    case failsafe(FailsafeAnswers, Lease)
+    case failsafe(FailsafeResponses, Lease)
     /// The outcome of renewing or acquiring the leader lock, and the resulting lease.
-    case leaderKey(Action, LeaderKeyOutcome, Lease)
+    case leaderLock(Action, LeaderLockOutcome, Lease)
     case written(Action, WriteOutcome)
     case done(Action)
     /// The outcome of a cancelled job, which might have succeeded before the cancellation.
     case ended(Action, JobOutcome)
 
     private enum CodingKeys: String, CodingKey {
-        case peers, hearing, upstream, liveness, failsafe, leaderKey, written, done, ended
+        case peers, membersReachingLeader = "hearing", upstream, liveness, failsafe, leaderLock = "leaderKey", written, done, ended
     }
 }
 
 /// The state of one HA cycle. It is a value type, so a copy produces the same decisions.
-package struct Turn: Sendable, Hashable {
+package struct Cycle: Sendable, Hashable {
     package private(set) var observation: Observation
-    package private(set) var memory: Memory
-    package private(set) var facts = Facts()
+    package private(set) var memory: RuleMemory
+    package private(set) var facts = CycleFacts()
     private var steps = 0
 
     /// More steps than any HA cycle needs. Exceeding this means that a rule does not recognize the effect of its own
     /// action.
     package static let maximumSteps = 40
 
-    package init(_ observation: Observation, _ memory: Memory) {
+    package init(_ observation: Observation, _ memory: RuleMemory) {
         self.observation = observation
-        self.observation.store = observation.failsafe.applied(
-            to: observation.store, me: observation.me, at: observation.now)
+        self.observation.dcs = observation.failsafe.applied(
+            to: observation.dcs, me: observation.me, at: observation.now)
         self.memory = memory
-        self.memory.look(at: self.observation)
+        self.memory.update(with: self.observation)
     }
 
     /// Returns the next decision.
@@ -94,59 +94,59 @@ package struct Turn: Sendable, Hashable {
         let verdict =
             Rules.verdict(Situation(observation, memory, facts), tables)
             ?? Verdict(decision: .settled(.followingNobody), rule: "turn/nothing-applies")
-        if verdict.decision == .settled(.initializedCluster, again: .zero) { memory.bootstrapClosed() }
+        if verdict.decision == .settled(.initializedCluster, again: .zero) { memory.endBootstrap() }
         return verdict
     }
 
     /// Records the result of a step and the current time, because the lease keeps running during the step.
-    package mutating func learn(_ learned: Learned, at now: Moment? = nil) {
+    package mutating func record(_ result: StepResult, at now: Moment? = nil) {
         if let now { observation.now = max(now, observation.now) }
-        switch learned {
+        switch result {
         case .peers(let peers): facts.peers = peers
-        case .hearing(let names): facts.hearing = names
+        case .membersReachingLeader(let names): facts.membersReachingLeader = names
         case .upstream(let state): facts.upstream = state
         case .liveness(let liveness): facts.liveness = liveness
         case .failsafe(let answers, let lease):
             facts.failsafe = answers
             observation.lease = lease
-        case .leaderKey(let action, let outcome, let lease):
+        case .leaderLock(let action, let outcome, let lease):
             facts.performed.append(action)
             observation.lease = lease
-            if action == .renewLeaderKey { facts.renewal = outcome } else { facts.acquisition = outcome }
+            if action == .renewLeaderLock { facts.renewal = outcome } else { facts.acquisition = outcome }
         case .written(let action, let outcome):
             facts.performed.append(action)
-            if action == .claimInitialize { facts.claim = outcome }
+            if action == .claimInitialize { facts.initializeClaim = outcome }
             // The lease ends as soon as a release is attempted, regardless of the outcome.
-            if action == .releaseLeaderKey { observation.lease = .none }
+            if action == .releaseLeaderLock { observation.lease = .none }
         case .done(let action):
             facts.performed.append(action)
             switch action {
-            case .announce(let role), .assume(let role): memory.announced(role)
+            case .announce(let role), .assumeInitialRole(let role): memory.recordRole(role)
             default: break
             }
             if case .begin(let job) = action {
-                memory.began(job, at: observation.now)
-                observation.job = JobUnderway(job: job, since: observation.now)
+                memory.recordJobStart(job, at: observation.now)
+                observation.job = RunningJob(job: job, since: observation.now)
             }
             // Flight records from older versions do not contain the outcome.
-            if action == .cancelJob { jobEnded(.cancelled) }
+            if action == .cancelJob { recordJobEnd(.cancelled) }
         case .ended(let action, let outcome):
             facts.performed.append(action)
-            jobEnded(outcome)
+            recordJobEnd(outcome)
         }
     }
 
-    private mutating func jobEnded(_ outcome: JobOutcome) {
+    private mutating func recordJobEnd(_ outcome: JobOutcome) {
         guard let job = observation.job?.job else { return }
-        memory.ended(job, outcome, at: observation.now, settings: observation.settings)
+        memory.recordJobEnd(job, outcome, at: observation.now, settings: observation.settings)
         observation.job = nil
     }
 }
 
 /// Returns the first decision of a new HA cycle for an observation.
-package func decide(_ observation: Observation, _ memory: inout Memory) -> Decision {
-    var turn = Turn(observation, memory)
-    let verdict = turn.next()
-    memory = turn.memory
+package func decide(_ observation: Observation, _ memory: inout RuleMemory) -> Decision {
+    var cycle = Cycle(observation, memory)
+    let verdict = cycle.next()
+    memory = cycle.memory
     return verdict.decision
 }

@@ -39,8 +39,8 @@ package struct DuplicateDetector: Sendable, Hashable {
     private var isWaitingForOrigin = false
     /// The deadline for an agent that has just acquired the lock under this name to publish its member key.
     private var publicationDeadline: Moment?
-    private var returnCount = 0
-    private var lastReturn: Report?
+    private var overwriteCount = 0
+    private var lastOverwrite: Report?
 
     package init(_ own: AgentInstance) { self.own = own }
 
@@ -56,7 +56,7 @@ package struct DuplicateDetector: Sendable, Hashable {
     package mutating func observe(_ cluster: Cluster, me: MemberName, claimsLock: Bool, at now: Moment, ttl: Duration) {
         guard conflict != .duplicate else { return }
         let key = cluster.member(me)
-        if !hasSeenDCS, let earlier = key?.instance, earlier.id != own.id { own.follow(earlier) }
+        if !hasSeenDCS, let earlier = key?.instance, earlier.id != own.id { own.order(after: earlier) }
         hasSeenDCS = true
         let isUnclaimed = cluster.leaderName == me && !claimsLock
         if isUnclaimed, wasLockElsewhere { publicationDeadline = now + .seconds(3) }
@@ -71,8 +71,8 @@ package struct DuplicateDetector: Sendable, Hashable {
         }
         guard hasWritten, key.contender == nil else { return }
         hasWritten = false
-        guard countReturn(to: key.instance, at: now, ttl: ttl) else { return }
-        report = lastReturn
+        guard countOverwrite(by: key.instance, at: now, ttl: ttl) else { return }
+        report = lastOverwrite
         let isOnlyLeader = claimsLock && key.role != .primary
         if isWaitingForOrigin || !isOnlyLeader && key.instance?.precedes(own) != false { conflict = .duplicate }
     }
@@ -86,12 +86,12 @@ package struct DuplicateDetector: Sendable, Hashable {
 
     /// Counts an overwrite, and returns true if the same agent has overwritten the key often enough to prove that it is
     /// running.
-    private mutating func countReturn(to instance: AgentInstance?, at now: Moment, ttl: Duration) -> Bool {
-        let isRepeated = lastReturn.map { $0.instance?.id == instance?.id && now - $0.at < ttl * 2 } ?? false
-        returnCount = isRepeated ? returnCount + 1 : 1
-        lastReturn = Report(instance: instance, at: now)
+    private mutating func countOverwrite(by instance: AgentInstance?, at now: Moment, ttl: Duration) -> Bool {
+        let isRepeated = lastOverwrite.map { $0.instance?.id == instance?.id && now - $0.at < ttl * 2 } ?? false
+        overwriteCount = isRepeated ? overwriteCount + 1 : 1
+        lastOverwrite = Report(instance: instance, at: now)
         // Several writes from a predecessor on this host can still be in flight on a slow network.
-        return returnCount >= (instance?.origin == own.origin ? 4 : 2)
+        return overwriteCount >= (instance?.origin == own.origin ? 4 : 2)
     }
 
     /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent might hold
@@ -111,7 +111,7 @@ package struct DuplicateDetector: Sendable, Hashable {
 
     /// Resets the detection after a DCS rollback, because a restored member key or leader lock is not a write by
     /// another agent.
-    package mutating func recordRollback() { (hasWritten, lastReturn, wasLockElsewhere) = (false, nil, false) }
+    package mutating func recordRollback() { (hasWritten, lastOverwrite, wasLockElsewhere) = (false, nil, false) }
 }
 
 extension Member {

@@ -9,20 +9,20 @@ enum DuplicateMember {
         when: { $0.observation.nameConflict != nil },
         [
             Rule("exit", "The other agent is running and is the original, so this one stops PostgreSQL and exits.") {
-                now in
-                now.observation.nameConflict == .duplicate ? .halt(.nameIsTaken) : nil
+                situation in
+                situation.observation.nameConflict == .duplicate ? .halt(.nameIsTaken) : nil
             },
-            Rule("job", "Without a lease no job can start a primary, so a running job may finish.") { now in
-                now.job.map { .settled(.jobInProgress($0), again: .seconds(1)) }
+            Rule("job", "Without a lease no job can start a primary, so a running job may finish.") { situation in
+                situation.job.map { .settled(.jobInProgress($0), again: .seconds(1)) }
             },
-            Rule("stop-primary", "The holder of the lock might accept writes, so this server must not.") { now in
-                guard now.mayBeWritable, !now.isPaused else { return nil }
-                return .act(.begin(.demote(.immediateWithoutKey)), because: .lockHeldByOtherAgent)
+            Rule("stop-primary", "The holder of the lock might accept writes, so this server must not.") { situation in
+                guard situation.mayBeWritable, !situation.isPaused else { return nil }
+                return .act(.begin(.demote(.immediateWithoutLock)), because: .lockHeldByOtherAgent)
             },
             Rule("start-read-only", "After a reboot the lock expires, and a running replica can win the election.") {
-                now in
-                guard now.server == .stopped, now.control != nil, !now.isPaused,
-                    now.memory.startFailure.flatMap(now.backoff) == nil
+                situation in
+                guard situation.server == .stopped, situation.control != nil, !situation.isPaused,
+                    situation.memory.startFailure.flatMap(situation.backoff) == nil
                 else { return nil }
                 return .act(.begin(.start(.standby(.nobody))), because: .lockHeldByOtherAgent)
             },

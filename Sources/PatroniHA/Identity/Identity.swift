@@ -2,49 +2,49 @@
 
 import PatroniClusterModel
 
-enum Identity {
+enum SystemIdentifierCheck {
     static let table = RuleTable(
         "identity", "There is a database, and the cluster has an identity or none.",
-        when: { $0.systemIdentifier != nil && $0.memory.bootstrap == .notOurs },
+        when: { $0.systemIdentifier != nil && $0.memory.bootstrap == .inactive },
         [
             Rule(
                 "foreign-paused-leader",
                 "In maintenance mode the data may be exchanged, but not led under the old name (HA-173)."
-            ) { now in
-                guard mismatch(now) != nil, now.isPaused, now.holdsLeaderKey else { return nil }
-                return now.did(.releaseLeaderKey)
+            ) { situation in
+                guard mismatch(situation) != nil, situation.isPaused, situation.holdsLeaderLock else { return nil }
+                return situation.hasPerformed(.releaseLeaderLock)
                     ? .settled(.releasedForeignIdentifier)
-                    : .act(.releaseLeaderKey, because: .releasedForeignIdentifier)
+                    : .act(.releaseLeaderLock, because: .releasedForeignIdentifier)
             },
-            Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { now in
-                guard let (own, cluster) = mismatch(now), now.isPaused, now.server == .stopped else { return nil }
+            Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { situation in
+                guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else { return nil }
                 return .settled(.foreignWhilePaused(own: own, cluster: cluster))
             },
-            Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") { now in
-                guard let (own, cluster) = mismatch(now), !now.isPaused else { return nil }
+            Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") { situation in
+                guard let (own, cluster) = mismatch(situation), !situation.isPaused else { return nil }
                 return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
             Rule(
                 "replica-without-cluster",
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
-            ) { now in
-                guard now.isUnlocked, !now.isPaused, now.cluster?.initialize == .absent, now.running?.standby != nil,
+            ) { situation in
+                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, situation.running?.standby != nil,
                     // A replica that this agent started itself might have been a primary before.
-                    now.memory.target == nil,
-                    now.cluster?.lastKnownLeader(now.observation.lastClusterWithLeader) == nil
+                    situation.memory.target == nil,
+                    situation.cluster?.lastKnownLeader(situation.observation.lastClusterWithLeader) == nil
                 else { return nil }
                 return .withdraw(.replicaWithoutCluster)
             },
-            Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") { now in
-                guard now.isUnlocked, !now.isPaused, now.cluster?.initialize == .absent, let own = now.systemIdentifier,
-                    !now.did(.writeInitialize(own))
+            Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") { situation in
+                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, let own = situation.systemIdentifier,
+                    !situation.hasPerformed(.writeInitialize(own))
                 else { return nil }
                 return .act(.writeInitialize(own), because: .writingInitialize)
             },
         ])
 
-    private static func mismatch(_ now: Situation) -> (own: SystemIdentifier, cluster: SystemIdentifier)? {
-        guard let own = now.systemIdentifier, let cluster = now.cluster?.identifier, own != cluster else {
+    private static func mismatch(_ situation: Situation) -> (own: SystemIdentifier, cluster: SystemIdentifier)? {
+        guard let own = situation.systemIdentifier, let cluster = situation.cluster?.identifier, own != cluster else {
             return nil
         }
         return (own, cluster)

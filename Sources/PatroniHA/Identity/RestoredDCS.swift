@@ -12,20 +12,20 @@ enum RestoredDCS {
             Rule(
                 "reclaim",
                 "No other member is promoted while this leader's lease is valid, so the restored lock is out of date."
-            ) { now in
-                guard !now.holdsLeaderKey, now.facts.acquisition == nil, now.leaseLeft > .zero || now.isPrimary,
-                    now.observation.rollback?.allowsReclaim(from: now.leader, at: now.observation.now) == true
+            ) { situation in
+                guard !situation.holdsLeaderLock, situation.facts.acquisition == nil, situation.remainingLease > .zero || situation.isPrimary,
+                    situation.observation.rollback?.allowsReclaim(from: situation.leader, at: situation.observation.now) == true
                 else { return nil }
-                return .act(.reclaimLeaderKey, because: .reclaimingLock)
+                return .act(.reclaimLeaderLock, because: .reclaimingLock)
             },
-            Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { now in
-                let leads = now.facts.renewal == .held && now.memory.isLockUnverified != true
-                guard leads || now.facts.acquisition == .held, !now.did(.repairRestoredKeys) else { return nil }
+            Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { situation in
+                let leads = situation.facts.renewal == .held && situation.memory.isLockUnverified != true
+                guard leads || situation.facts.acquisition == .held, !situation.hasPerformed(.repairRestoredKeys) else { return nil }
                 return .act(.repairRestoredKeys, because: .repairingRestoredKeys)
             },
-            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") { now in
-                let mightPromote = now.did(.repairRestoredKeys) && !now.isPrimary && now.job == nil
-                guard now.did(.reclaimLeaderKey) || mightPromote else { return nil }
+            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") { situation in
+                let mightPromote = situation.hasPerformed(.repairRestoredKeys) && !situation.isPrimary && situation.job == nil
+                guard situation.hasPerformed(.reclaimLeaderLock) || mightPromote else { return nil }
                 return .settled(.repairingRestoredKeys, again: .milliseconds(100))
             },
         ])
@@ -35,25 +35,25 @@ enum RestoredDCS {
         Rule(
             "empty-dcs",
             "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
-        ) { now in
-            guard now.observation.rollback == nil, now.cluster?.configuration == nil, now.memory.ownTimeline == nil,
-                !now.isStandbyCluster, !LeaderRace.isManualFailoverToUs(now), let since = now.memory.unlockedSince,
-                now.isWithin(now.settings.ttl, of: since)
+        ) { situation in
+            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil, situation.memory.ownTimeline == nil,
+                !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation), let since = situation.memory.unlockedSince,
+                situation.isWithin(situation.settings.ttl, of: since)
             else { return nil }
             return .settled(
-                .waitingInEmptyDCS(left: since + now.settings.ttl - now.observation.now), again: .seconds(1))
+                .waitingInEmptyDCS(left: since + situation.settings.ttl - situation.observation.now), again: .seconds(1))
         },
         afterRollback(
             "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
         ) {
             now, _ in
-            now.facts.peers == nil && !now.others.isEmpty ? .ask(.statusOfPeers) : nil
+            now.facts.peers == nil && !now.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
         },
         afterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.") {
             now, rollback in
             guard let leader = rollback.formerLeader, leader != now.me, let end = rollback.formerLeaseEnd,
                 now.observation.now < end,
-                now.facts.peers?.first(where: { $0.name == leader })?.answer?.isInRecovery != true
+                now.facts.peers?.first(where: { $0.name == leader })?.response?.isInRecovery != true
             else { return nil }
             return .settled(.waitingAfterRestore(leader, left: end - now.observation.now), again: .seconds(1))
         },
@@ -66,7 +66,7 @@ enum RestoredDCS {
             now, _ in
             let better = now.facts.peers?.first { peer in
                 isAhead(peer, now)
-                    && (peer.answer?.isInRecovery == false || now.candidacy.lastingObstacle(for: peer) == nil)
+                    && (peer.response?.isInRecovery == false || now.candidacy.permanentObstacle(for: peer) == nil)
             }
             return better.map { .settled($0.reasonToDefer, again: .seconds(1)) }
         },
@@ -87,31 +87,31 @@ enum RestoredDCS {
     private static func afterRollback(
         _ name: String, _ sentence: String, decide: @escaping @Sendable (Situation, DCSRollback) -> Decision?
     ) -> Rule {
-        Rule(name, sentence) { now in
-            guard let rollback = now.observation.rollback, !LeaderRace.isManualFailoverToUs(now) else { return nil }
-            return decide(now, rollback)
+        Rule(name, sentence) { situation in
+            guard let rollback = situation.observation.rollback, !LeaderRace.isManualFailoverToSelf(situation) else { return nil }
+            return decide(situation, rollback)
         }
     }
 
-    private static func isAhead(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        guard let answer = peer.answer, let position = answer.position else { return false }
+    private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        guard let answer = peer.response, let position = answer.position else { return false }
         if !answer.isInRecovery { return true }
         // The replicas of a standby cluster keep receiving WAL, so their LSNs cannot be compared exactly.
-        if now.isStandbyCluster { return false }
-        if let theirs = answer.timeline, let own = now.timeline, theirs != own { return theirs > own }
-        return position > now.position
+        if situation.isStandbyCluster { return false }
+        if let theirs = answer.timeline, let own = situation.timeline, theirs != own { return theirs > own }
+        return position > situation.position
     }
 
     /// Every acknowledged commit is on the leader of `sync`, and on at least one of any `quorum + 1` of its standbys.
-    private static func isConfirmed(by sync: SyncState, _ now: Situation) -> Bool {
+    private static func isConfirmed(by sync: SyncState, _ situation: Situation) -> Bool {
         guard let leader = sync.leader else { return true }
-        let behind = (now.facts.peers ?? []).filter { $0.answer?.position != nil && !isAhead($0, now) }
-        let covered = behind.map(\.name) + [now.me]
+        let behind = (situation.facts.peers ?? []).filter { $0.response?.position != nil && !isAhead($0, situation) }
+        let covered = behind.map(\.name) + [situation.me]
         return covered.contains { $0.matches(leader) } || covered.count(where: sync.hasStandby) > sync.quorum
     }
 }
 
 extension PeerStatus {
     /// The reason to stay out of the election when this peer is ahead.
-    var reasonToDefer: Reason { answer?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
+    var reasonToDefer: Reason { response?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
 }

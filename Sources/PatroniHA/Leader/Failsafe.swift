@@ -30,80 +30,80 @@ enum Failsafe {
         "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
         [
             Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
-                now in
-                guard let answers = now.facts.failsafe, answers.areUnanimous, now.leaseLeft > now.safetyMargin else {
+                situation in
+                guard let answers = situation.facts.failsafe, answers.areUnanimous, situation.remainingLease > situation.safetyMargin else {
                     return nil
                 }
-                return .settled(.continuingInFailsafe, again: min(.seconds(1), now.leaseLeft - now.safetyMargin))
+                return .settled(.continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.safetyMargin))
             },
-            Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { now in
-                guard now.facts.failsafe == nil, let circle = now.observation.failsafe.circle,
-                    now.leaseLeft > now.safetyMargin
+            Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
+                guard situation.facts.failsafe == nil, let circle = situation.observation.failsafe.peers,
+                    situation.remainingLease > situation.safetyMargin
                 else { return nil }
-                return .ask(.failsafe(circle, by: now.observation.now + patience(now)))
+                return .ask(.failsafe(circle, by: situation.observation.now + timeout(situation)))
             },
             Rule(
                 "not-yet",
                 "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
-            ) { now in
-                guard let answers = now.facts.failsafe, now.leaseLeft > now.safetyMargin else { return nil }
+            ) { situation in
+                guard let answers = situation.facts.failsafe, situation.remainingLease > situation.safetyMargin else { return nil }
                 return .settled(
-                    .failsafeNotAccepted(left: now.leaseLeft, answers.objections),
-                    again: min(.milliseconds(500), now.leaseLeft - now.safetyMargin))
+                    .failsafeNotAccepted(left: situation.remainingLease, answers.objections),
+                    again: min(.milliseconds(500), situation.remainingLease - situation.safetyMargin))
             },
         ])
 
-    private static func applies(_ now: Situation) -> Bool {
-        guard now.settings.isFailsafeModeEnabled, !now.isPaused, now.observation.failsafe.circle != nil,
-            now.memory.bootstrap == .notOurs, now.mayBeWritable || now.willBeWritable, now.job?.isDemotion != true
+    private static func applies(_ situation: Situation) -> Bool {
+        guard situation.settings.isFailsafeModeEnabled, !situation.isPaused, situation.observation.failsafe.peers != nil,
+            situation.memory.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable, situation.job?.isDemotion != true
         else { return false }
-        return isUndecided(now)
+        return isLockStateUnknown(situation)
     }
 
     /// Whether the state of the leader lock is unknown. Failsafe mode does not apply if the DCS explicitly rejected the
     /// request (HA-220).
-    private static func isUndecided(_ now: Situation) -> Bool {
-        if now.cluster == nil { return true }
-        if case .unknown? = now.facts.renewal { return true }
-        if case .unknown? = now.facts.acquisition { return true }
+    private static func isLockStateUnknown(_ situation: Situation) -> Bool {
+        if situation.cluster == nil { return true }
+        if case .unknown? = situation.facts.renewal { return true }
+        if case .unknown? = situation.facts.acquisition { return true }
         return false
     }
 
     /// The timeout for the members' responses. It is half of the remaining lease, which leaves time to read the DCS
     /// again and retry, but at least two seconds for a slow network while the lease allows that.
-    private static func patience(_ now: Situation) -> Duration {
-        let left = now.leaseLeft - now.safetyMargin
+    private static func timeout(_ situation: Situation) -> Duration {
+        let left = situation.remainingLease - situation.safetyMargin
         return max(left / 2, min(.seconds(2), left))
     }
 }
 
 /// One member's response to a failsafe request.
 package struct FailsafeReply: Sendable, Hashable, Codable {
-    package enum Answer: Sendable, Hashable, Codable {
+    package enum Response: Sendable, Hashable, Codable {
         /// The member agrees, and reports its LSN and the duration of its promise. A nil duration means its `ttl`,
         /// which is assumed to equal this member's.
         case accepted(LSN?, for: Duration?)
         case refused(String)
         /// The member did not respond, or its response was malformed.
-        case silent(String)
+        case unreachable(String)
 
-        private enum CodingKeys: String, CodingKey { case accepted, refused, silent }
+        private enum CodingKeys: String, CodingKey { case accepted, refused, unreachable = "silent" }
         private enum AcceptedCodingKeys: String, CodingKey { case _0, `for` }
     }
 
     package var name: MemberName
-    package var answer: Answer
+    package var response: Response
 
-    private enum CodingKeys: String, CodingKey { case name, answer }
+    private enum CodingKeys: String, CodingKey { case name, response = "answer" }
 
-    package init(name: MemberName, answer: Answer) {
+    package init(name: MemberName, response: Response) {
         self.name = name
-        self.answer = answer
+        self.response = response
     }
 }
 
 /// The responses to one round of failsafe requests.
-package struct FailsafeAnswers: Sendable, Hashable, Codable {
+package struct FailsafeResponses: Sendable, Hashable, Codable {
     package var replies: [FailsafeReply]
 
     private enum CodingKeys: String, CodingKey { case replies }
@@ -111,16 +111,16 @@ package struct FailsafeAnswers: Sendable, Hashable, Codable {
     package init(_ replies: [FailsafeReply]) { self.replies = replies }
 
     package var areUnanimous: Bool {
-        replies.allSatisfy { if case .accepted = $0.answer { true } else { false } }
+        replies.allSatisfy { if case .accepted = $0.response { true } else { false } }
     }
 
     /// The members that did not agree, with their reasons.
     package var objections: [MemberName: String] {
         var found: [MemberName: String] = [:]
         for reply in replies {
-            switch reply.answer {
+            switch reply.response {
             case .accepted: break
-            case .refused(let why), .silent(let why): found[reply.name] = why
+            case .refused(let why), .unreachable(let why): found[reply.name] = why
             }
         }
         return found
@@ -130,7 +130,7 @@ package struct FailsafeAnswers: Sendable, Hashable, Codable {
     package var positions: [MemberName: LSN] {
         var found: [MemberName: LSN] = [:]
         for reply in replies {
-            if case .accepted(let position?, for: _) = reply.answer { found[reply.name] = position }
+            if case .accepted(let position?, for: _) = reply.response { found[reply.name] = position }
         }
         return found
     }
@@ -140,11 +140,11 @@ package struct FailsafeAnswers: Sendable, Hashable, Codable {
     ///
     /// A promise lasts `ttl`. The lease uses only as much of it as another DCS read and another round of requests need,
     /// including retries, so that the loss of a member (HA-408) takes effect within that time.
-    package func prolonged(
-        _ lease: Lease, askedAt sent: Moment, answeredAt now: Moment, _ settings: ClusterSettings
+    package func extendedLease(
+        _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {
         guard areUnanimous, case .held(let until) = lease, now < until else { return lease }
-        let promised = replies.compactMap { if case .accepted(_, for: let time?) = $0.answer { time } else { nil } }
+        let promised = replies.compactMap { if case .accepted(_, for: let time?) = $0.response { time } else { nil } }
         let enough = settings.loopWait + settings.retryTimeout * 2 + settings.safetyMargin
         return .held(until: max(until, sent + min(enough, settings.ttl, promised.min() ?? settings.ttl)))
     }

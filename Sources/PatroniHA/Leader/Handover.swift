@@ -31,14 +31,14 @@ package struct Handover: Sendable, Hashable {
     /// When `pg_control` first showed "shut down".
     package var since: Moment
 
-    package enum Answer: Sendable, Hashable {
+    package enum Outcome: Sendable, Hashable {
         /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
         case release(to: MemberName, position: LSN)
         /// No candidate has all WAL yet. Query them again after this delay if the postmaster is still running. After it
         /// has exited, the lock is released regardless.
-        case askAgain(after: Duration)
+        case retry(after: Duration)
         /// There is no candidate to query.
-        case nobodyToAsk
+        case noCandidates
     }
 
     /// The members to query: the candidate that an operator specified, or otherwise all eligible members.
@@ -51,20 +51,20 @@ package struct Handover: Sendable, Hashable {
     }
 
     /// Evaluates the status of the candidates at `now`.
-    package func answer(_ peers: [PeerStatus], at now: Moment) -> Answer {
+    package func evaluate(_ peers: [PeerStatus], at now: Moment) -> Outcome {
         let names = Set(candidates.map(\.name))
-        if names.isEmpty { return .nobodyToAsk }
-        let able = peers.first { names.contains($0.name) && hasEverything($0) }
+        if names.isEmpty { return .noCandidates }
+        let able = peers.first { names.contains($0.name) && hasAllWAL($0) }
         if let able { return .release(to: able.name, position: checkpoint.lastPosition) }
-        return .askAgain(after: now - since < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
+        return .retry(after: now - since < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 
     /// Whether the candidate is past the start of the checkpoint. At exactly that LSN it lacks the checkpoint record,
     /// and the old primary would need a rewind afterwards. Patroni accepts that case.
-    private func hasEverything(_ peer: PeerStatus) -> Bool {
-        guard let answer = peer.answer, answer.isInRecovery, let position = answer.position else { return false }
+    private func hasAllWAL(_ peer: PeerStatus) -> Bool {
+        guard let answer = peer.response, answer.isInRecovery, let position = answer.position else { return false }
         let candidacy = Candidacy(cluster, settings)
-        return candidacy.lastingObstacle(for: peer) == nil && candidacy.obstacle(on: answer.timeline) == nil
+        return candidacy.permanentObstacle(for: peer) == nil && candidacy.obstacle(on: answer.timeline) == nil
             && position > checkpoint.location
     }
 }

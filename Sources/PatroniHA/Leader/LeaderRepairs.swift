@@ -5,26 +5,26 @@ import PatroniClusterModel
 enum LeaderRepairs {
     static let table = RuleTable(
         "leader-repairs", "We hold the key, and PostgreSQL runs as what the leader ought to be.",
-        when: { $0.holdsLeaderKey && ($0.isPrimary || $0.isStandbyLeader) && $0.facts.renewal == .held },
+        when: { $0.holdsLeaderLock && ($0.isPrimary || $0.isStandbyLeader) && $0.facts.renewal == .held },
         [
             Rule(
                 "initialize",
                 "Without the cluster's identity a stranger could start a second cluster under its name (HA-023)."
-            ) { now in
-                guard let own = now.systemIdentifier, now.cluster?.initialize != .done(own),
-                    !now.did(.writeInitialize(own)),
-                    !now.isPaused || now.cluster?.initialize.identifier == nil
+            ) { situation in
+                guard let own = situation.systemIdentifier, situation.cluster?.initialize != .done(own),
+                    !situation.hasPerformed(.writeInitialize(own)),
+                    !situation.isPaused || situation.cluster?.initialize.identifier == nil
                 else { return nil }
                 return .act(.writeInitialize(own), because: .writingInitialize)
             },
             Rule("configuration", "Without it every member would fall back to its own defaults (HA-023, CFG-287).") {
-                now in
-                guard now.cluster?.configuration == nil, !now.did(.restoreConfiguration) else { return nil }
+                situation in
+                guard situation.cluster?.configuration == nil, !situation.hasPerformed(.restoreConfiguration) else { return nil }
                 return .act(.restoreConfiguration, because: .restoringConfiguration)
             },
-            Rule("history", "Members that come back compare themselves with it (HA-328).") { now in
-                guard now.isPrimary, let timeline = now.running?.timeline, needsHistory(now, timeline),
-                    !now.did(.recordHistory)
+            Rule("history", "Members that come back compare themselves with it (HA-328).") { situation in
+                guard situation.isPrimary, let timeline = situation.running?.timeline, needsHistory(situation, timeline),
+                    !situation.hasPerformed(.recordHistory)
                 else {
                     return nil
                 }
@@ -32,11 +32,11 @@ enum LeaderRepairs {
             },
         ])
 
-    private static func needsHistory(_ now: Situation, _ timeline: Timeline) -> Bool {
-        guard let history = now.cluster?.history else { return timeline > Timeline(1) }
+    private static func needsHistory(_ situation: Situation, _ timeline: Timeline) -> Bool {
+        guard let history = situation.cluster?.history else { return timeline > Timeline(1) }
         // A newly bootstrapped cluster has no history (HA-327).
         if timeline == Timeline(1) { return !history.rows.isEmpty }
         // An operator might have promoted a different timeline with the same ID, which then replaces the recorded one.
-        return history.current != timeline || now.hasTwinTimeline
+        return history.current != timeline || situation.hasConflictingTimeline
     }
 }

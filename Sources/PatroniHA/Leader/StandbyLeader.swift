@@ -6,55 +6,55 @@ import PatroniClusterModel
 enum StandbyLeader {
     static let table = RuleTable(
         "standby-leader", "We hold the key of a standby cluster, and PostgreSQL answers.",
-        when: { $0.isStandbyCluster && $0.holdsLeaderKey && $0.running != nil && $0.facts.renewal == .held },
+        when: { $0.isStandbyCluster && $0.holdsLeaderLock && $0.running != nil && $0.facts.renewal == .held },
         [
             Rule("paused-primary", "In maintenance mode a primary stays one, whatever the cluster has become (HA-171).")
             {
-                now in
-                now.isPrimary && now.isPaused ? .settled(.leadingWithoutKeyWhilePaused) : nil
+                situation in
+                situation.isPrimary && situation.isPaused ? .settled(.primaryWithoutLockWhilePaused) : nil
             },
             Rule(
                 "real-primary",
                 "The cluster has become a standby of another one: stop so that the other site has everything (HA-228, HA-350)."
-            ) { now in
-                now.isPrimary
+            ) { situation in
+                situation.isPrimary
                     ? .act(.begin(.demote(.toStandbyCluster)), because: .cannotBePrimary(holdsKey: true)) : nil
             },
-            Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") { now in
-                guard now.memory.role != .standbyLeader else { return nil }
+            Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") { situation in
+                guard situation.memory.role != .standbyLeader else { return nil }
                 return .act(.announce(.standbyLeader), because: .standbyLeaderByHolding)
             },
-            Rule("ask-whom", "Do the recovery settings in force name the remote (HA-254)?") { now in
-                now.facts.upstream == nil ? .ask(.upstream(Following.target(now))) : nil
+            Rule("ask-whom", "Do the recovery settings in force name the remote (HA-254)?") { situation in
+                situation.facts.upstream == nil ? .ask(.upstream(Following.target(situation))) : nil
             },
-            Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") { now in
-                let target = Following.target(now)
-                guard let state = now.facts.upstream, state != .asWanted, !Following.wasJustTold(now),
-                    !now.isPaused || state != .needsRestart
+            Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") { situation in
+                let target = Following.target(situation)
+                guard let state = situation.facts.upstream, state != .upToDate, !Following.wasRecentlyRetargeted(situation),
+                    !situation.isPaused || state != .needsRestart
                 else { return nil }
                 return .act(
                     .begin(.follow(target, restart: state == .needsRestart)), because: .changingUpstream(target))
             },
-            Rule("streams", "What streams from the remote can't have diverged from it.") { now in
-                now.running?.isStreaming == true ? .settled(reason(now)) : nil
+            Rule("streams", "What streams from the remote can't have diverged from it.") { situation in
+                situation.running?.isStreaming == true ? .settled(reason(situation)) : nil
             },
         ]
-            + Rejoining.whileLeadingStandbys + [
-                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") { now in
-                    guard let obstacle = now.observation.streamObstacle, !Following.isFedByArchive(now),
-                        reason(now) == .standbyLeading
+            + Rejoining.whileStandbyLeader + [
+                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") { situation in
+                    guard let obstacle = situation.observation.streamObstacle, !Following.isRestoringFromArchive(situation),
+                        reason(situation) == .standbyLeading
                     else { return nil }
                     return .settled(.standbyLeadingNotStreaming(obstacle))
                 },
                 Rule(
                     "no-action", "Not streaming, from the archive perhaps, or the remote is away: wait for it (HA-131)."
                 ) {
-                    now in .settled(reason(now))
+                    situation in .settled(reason(situation))
                 },
             ])
 
-    private static func reason(_ now: Situation) -> Reason {
-        if now.did(.announce(.standbyLeader)) { return .standbyLeaderByHolding }
-        return now.server.refusal.map { Reason.loginRefused(leader: now.me, $0) } ?? .standbyLeading
+    private static func reason(_ situation: Situation) -> Reason {
+        if situation.hasPerformed(.announce(.standbyLeader)) { return .standbyLeaderByHolding }
+        return situation.server.refusal.map { Reason.loginRefused(leader: situation.me, $0) } ?? .standbyLeading
     }
 }

@@ -13,9 +13,9 @@ enum Suspension {
             Rule(
                 "too-long",
                 "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
-            ) { now in
-                guard !now.isWithin(now.settings.ttl, of: now.observation.suspendedSince) else { return nil }
-                let demotion: Demotion = now.holdsLeaderKey ? .immediate : .immediateWithoutKey
+            ) { situation in
+                guard !situation.isWithin(situation.settings.ttl, of: situation.observation.suspendedSince) else { return nil }
+                let demotion: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
                 return .act(.begin(.demote(demotion)), because: .suspendedTooLong)
             }
         ])

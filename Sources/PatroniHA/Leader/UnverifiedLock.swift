@@ -7,47 +7,47 @@ import PatroniClusterModel
 enum UnverifiedLock {
     static let table = RuleTable(
         "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
-        when: { now in
-            now.memory.isLockUnverified == true && now.facts.renewal == .held && now.job == nil && !now.isPaused
-                && !LeaderRace.isManualFailoverToUs(now) && (now.server == .stopped || now.running?.standby != nil)
+        when: { situation in
+            situation.memory.isLockUnverified == true && situation.facts.renewal == .held && situation.job == nil && !situation.isPaused
+                && !LeaderRace.isManualFailoverToSelf(situation) && (situation.server == .stopped || situation.running?.standby != nil)
         },
         [
-            Rule("restored", "The lock is from a backup of the DCS, so an election must decide.") { now in
-                now.observation.rollback == nil ? nil : release(now, because: .releasedRestoredLock)
+            Rule("restored", "The lock is from a backup of the DCS, so an election must decide.") { situation in
+                situation.observation.rollback == nil ? nil : release(situation, because: .releasedRestoredLock)
             },
-            Rule("ask", "Only the other members can show that one of them has been the leader since.") { now in
-                now.facts.peers == nil && !now.others.isEmpty ? .ask(.statusOfPeers) : nil
+            Rule("ask", "Only the other members can show that one of them has been the leader since.") { situation in
+                situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
             },
-            Rule("not-eligible", "This member would lose an election, so it must not become the primary.") { now in
-                obstacle(now).map { release(now, because: .releasedUnverifiedLock($0)) }
+            Rule("not-eligible", "This member would lose an election, so it must not become the primary.") { situation in
+                obstacle(situation).map { release(situation, because: .releasedUnverifiedLock($0)) }
             },
         ])
 
     /// A higher failover priority of another member is no reason to change the leader.
-    private static func obstacle(_ now: Situation) -> Obstacle? {
-        guard now.running != nil else { return successorOfStoppedServer(now) }
-        if now.isOutsideSync, now.settings.synchronousMode == .on { return .notSynchronous }
+    private static func obstacle(_ situation: Situation) -> PromotionObstacle? {
+        guard situation.running != nil else { return successorOfStoppedServer(situation) }
+        if situation.isOutsideSync, situation.settings.synchronousMode == .on { return .notSynchronous }
         let decisions =
-            ([UnrecordedTimeline.rule] + RaceComparison.withPeers).map { $0.decide(now) }
-            + [RaceComparison.tooFewVotes(now)]
+            ([UnrecordedTimeline.rule] + RaceComparison.peerRules).map { $0.decide(situation) }
+            + [RaceComparison.checkQuorum(situation)]
         for case .settled(let reason, _)? in decisions {
             if case .peerHasPriority = reason { continue }
-            return reason.obstacle(now)
+            return reason.obstacle(situation)
         }
         return nil
     }
 
     /// A stopped server has no LSN to compare, but a newer timeline shows that another member has replaced it.
-    private static func successorOfStoppedServer(_ now: Situation) -> Obstacle? {
-        guard let own = now.control?.newestTimeline, let cluster = now.cluster else { return nil }
+    private static func successorOfStoppedServer(_ situation: Situation) -> PromotionObstacle? {
+        guard let own = situation.control?.newestTimeline, let cluster = situation.cluster else { return nil }
         let newest = max(own, cluster.newestTimeline)
-        let hasSuccessor = now.facts.peers?.contains { $0.answer?.timeline.map { $0 > newest } == true } ?? false
+        let hasSuccessor = situation.facts.peers?.contains { $0.response?.timeline.map { $0 > newest } == true } ?? false
         return hasSuccessor ? .olderTimeline(own) : nil
     }
 
-    private static func release(_ now: Situation, because reason: Reason) -> Decision {
-        now.did(.releaseLeaderKey)
-            ? .settled(reason, again: .milliseconds(100)) : .act(.releaseLeaderKey, because: reason)
+    private static func release(_ situation: Situation, because reason: Reason) -> Decision {
+        situation.hasPerformed(.releaseLeaderLock)
+            ? .settled(reason, again: .milliseconds(100)) : .act(.releaseLeaderLock, because: reason)
     }
 }
 
@@ -56,15 +56,15 @@ enum UnrecordedTimeline {
     static let rule = Rule(
         "unrecorded-timeline",
         "A member on a timeline that the DCS never recorded shows that /sync is out of date, so it counts if it is ahead."
-    ) { now in
-        guard now.settings.isSynchronous, !now.isStandbyCluster, let cluster = now.cluster, !cluster.sync.isEmpty,
-            let peers = now.facts.peers
+    ) { situation in
+        guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster, !cluster.sync.isEmpty,
+            let peers = situation.facts.peers
         else { return nil }
         let better = peers.first { peer in
-            guard let answer = peer.answer, answer.systemIdentifier == now.systemIdentifier,
+            guard let answer = peer.response, answer.systemIdentifier == situation.systemIdentifier,
                 let timeline = answer.timeline, timeline > cluster.newestTimeline
             else { return false }
-            return !answer.isInRecovery || answer.position ?? .zero > now.position
+            return !answer.isInRecovery || answer.position ?? .zero > situation.position
         }
         return better.map { .settled($0.reasonToDefer, again: .seconds(1)) }
     }

@@ -57,13 +57,13 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 /// Why a member rejects another member's request to continue without the DCS.
 package enum FailsafeRefusal: Sendable, Hashable {
     /// This member is the leader or is about to become it (API-203).
-    case leadsItself
+    case selfIsLeader
     /// This member has seen another leader, which might still be running.
     case otherLeader(MemberName)
 
     package var text: String {
         switch self {
-        case .leadsItself: "Running as a leader"
+        case .selfIsLeader: "Running as a leader"
         case .otherLeader(let name): "Another leader is known: \(name)"
         }
     }
@@ -73,19 +73,19 @@ package enum FailsafeRefusal: Sendable, Hashable {
 package struct FailsafeView: Sendable, Hashable, Codable {
     /// The members that must agree before this member continues without the DCS. It is nil if this member is not in the
     /// failsafe map and therefore cannot continue.
-    package var circle: [MemberName: String]?
+    package var peers: [MemberName: String]?
     /// This member's promise to another member.
     package var promise: FailsafePromise?
     /// The holder of the leader lock at the last DCS read, and the time of that read.
-    package var lastLeader: Sighting?
+    package var lastLeader: ObservedLockHolder?
     /// When the agent started. It has no record of the promises that an earlier agent made.
     package var startedAt: Moment?
     /// The members that have notified this agent that they stepped down, which voids earlier promises to them.
-    package var left: [MemberName]?
+    package var steppedDownMembers: [MemberName]?
 
-    private enum CodingKeys: String, CodingKey { case circle, promise, lastLeader, startedAt, left }
+    private enum CodingKeys: String, CodingKey { case peers = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left" }
 
-    package struct Sighting: Sendable, Hashable, Codable {
+    package struct ObservedLockHolder: Sendable, Hashable, Codable {
         package var name: MemberName
         package var at: Moment
 
@@ -98,10 +98,10 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     }
 
     package init(
-        circle: [MemberName: String]? = nil, promise: FailsafePromise? = nil, lastLeader: Sighting? = nil,
+        peers: [MemberName: String]? = nil, promise: FailsafePromise? = nil, lastLeader: ObservedLockHolder? = nil,
         startedAt: Moment? = nil
     ) {
-        self.circle = circle
+        self.peers = peers
         self.promise = promise
         self.lastLeader = lastLeader
         self.startedAt = startedAt
@@ -109,10 +109,10 @@ package struct FailsafeView: Sendable, Hashable, Codable {
 
     /// Returns the DCS state for the rules. If there is no leader lock, the member that holds this member's promise is
     /// treated as the leader (HA-019).
-    func applied(to store: StoreView, me: MemberName, at now: Moment) -> StoreView {
-        guard case .cluster(let cluster) = store, cluster.isUnlocked, let promise, promise.isValid(at: now),
+    func applied(to dcs: DCSView, me: MemberName, at now: Moment) -> DCSView {
+        guard case .cluster(let cluster) = dcs, cluster.isUnlocked, let promise, promise.isValid(at: now),
             promise.leader != me
-        else { return store }
+        else { return dcs }
         return .cluster(promise.applied(to: cluster))
     }
 }
@@ -127,13 +127,13 @@ extension Situation {
 
     /// Returns why `requester` cannot continue without the DCS, or nil if it can (HA-216). `isAcquiringLock` is true
     /// while this member's own request for the leader lock is pending.
-    package func failsafeRefusal(to asker: MemberName, isTakingTheKey: Bool) -> FailsafeRefusal? {
-        if asker == me || isTakingTheKey || mayBeWritable || willBeWritable { return .leadsItself }
-        if leaseLeft > .zero || holdsLeaderKey { return .leadsItself }
-        if let promised = promisedTo, promised != asker { return .otherLeader(promised) }
+    package func failsafeRefusal(to requester: MemberName, isAcquiringLock: Bool) -> FailsafeRefusal? {
+        if requester == me || isAcquiringLock || mayBeWritable || willBeWritable { return .selfIsLeader }
+        if remainingLease > .zero || holdsLeaderLock { return .selfIsLeader }
+        if let promised = promisedTo, promised != requester { return .otherLeader(promised) }
         // A member that was seen with the leader lock might have renewed it just before.
-        if let last = observation.failsafe.lastLeader, last.name != asker, isWithin(settings.ttl, of: last.at) {
-            return last.name == me ? .leadsItself : .otherLeader(last.name)
+        if let last = observation.failsafe.lastLeader, last.name != requester, isWithin(settings.ttl, of: last.at) {
+            return last.name == me ? .selfIsLeader : .otherLeader(last.name)
         }
         return nil
     }

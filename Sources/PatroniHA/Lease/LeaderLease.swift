@@ -22,38 +22,38 @@ package struct LeaderLease: Sendable, Hashable {
     /// The fencing deadline, or nil if it has not been set yet. Until then, a primary left running by an earlier agent
     /// is fenced when that agent's lease expires.
     package private(set) var deadline: Limit?
-    package private(set) var alarm = Limit.unlimited
+    package private(set) var watchdogDeadline = Limit.unlimited
 
     /// Incremented whenever the claim is given up, so that responses to earlier requests can be ignored.
-    private var life = 0
+    private var epoch = 0
     /// The number of pending lock releases. The lock must not be requested until they have finished.
-    private var releases = 0
-    private var questions = 0
+    private var pendingReleases = 0
+    private var pendingRequests = 0
     /// The lease duration that the DCS last granted.
-    private var granted: Duration?
+    private var grantedDuration: Duration?
 
     /// Whether maintenance mode is on. No other member takes over then, and no primary is stopped.
-    package var isPaused = false { didSet { follow() } }
+    package var isPaused = false { didSet { updateDeadlines() } }
     /// Whether the cluster has ever had other members, or nil if that is not known yet. A sole member cannot be
     /// replaced. Other members can return after a long absence, so the agent persists this flag next to the data.
-    package private(set) var hasOthers: Bool?
+    package private(set) var hasHadOtherMembers: Bool?
     /// Whether the DCS has been read. Until then, a running replica might have a pending promotion from an earlier
     /// agent.
-    private var hasSeenStore = false
+    private var hasSeenDCS = false
     /// Whether PostgreSQL accepts writes, or will once the leader lock leads to its promotion.
     private var mayWrite = true
     /// Whether PostgreSQL is running as a replica and no job is changing that.
     private var isStandby = false
     /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. No writes are
     /// assumed until a connection shows its role or another job starts.
-    private var comesBackAsStandby = false
+    private var isStartingAsReplica = false
     /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
-    private var hasWrittenLast = false
+    private var hasWrittenLastRecord = false
     /// The running job.
-    private var task: Job?
+    private var job: Job?
     /// Whether PostgreSQL has received a promotion request that has not been cancelled. The promotion might not be
     /// complete yet.
-    package private(set) var isPromotionTold = false
+    package private(set) var isPromotionRequested = false
     /// The time until which all other members have agreed that this primary continues without the DCS.
     package private(set) var agreedUntil: Moment?
 
@@ -70,11 +70,11 @@ package struct LeaderLease: Sendable, Hashable {
     // MARK: Deadlines
 
     /// The deadline for the running job. A bootstrap needs no lease, because no other member has the data yet.
-    package var limitForTasks: Limit {
+    package var limitForJobs: Limit {
         let isFree =
-            switch task {
+            switch job {
             case .bootstrap, .bootstrapStandbyLeader: true
-            case .promote: isPaused && isPromotionTold
+            case .promote: isPaused && isPromotionRequested
             default: isPaused
             }
         if isFree { return .unlimited }
@@ -87,28 +87,28 @@ package struct LeaderLease: Sendable, Hashable {
     /// enforced again because the DCS is back, its expiry does not mean that the primary was replaced, and this agent
     /// can still renew the lock or stop PostgreSQL. The agent therefore gets one HA cycle before the guards terminate
     /// PostgreSQL.
-    package func news(since old: LeaderLease, at now: Moment) -> Limit? {
+    package func deadlineUpdate(since old: LeaderLease, at now: Moment) -> Limit? {
         guard case .until(let end)? = deadline, end <= now else { return deadline }
         if deadline == old.deadline { return nil }
-        return old.deadline == .unlimited && !makesPrimary ? .until(now + Self.oneTurn) : deadline
+        return old.deadline == .unlimited && !makesPrimary ? .until(now + Self.maximumCycleDuration) : deadline
     }
 
     /// The maximum duration of an HA cycle in which every step is slow.
-    static let oneTurn: Duration = .seconds(10)
+    static let maximumCycleDuration: Duration = .seconds(10)
 
     /// Whether the running job creates a primary. Such a job needs a valid lease and gets no extra HA cycle.
-    private var makesPrimary: Bool { task == .promote || task == .start(.primary) }
+    private var makesPrimary: Bool { job == .promote || job == .start(.primary) }
 
     package func isValid(at now: Moment) -> Bool { claim.isValid(at: now) }
     /// Returns a shorter renewal interval if the DCS grants less than `ttl`, so that a response can be as late as with
     /// other backends. Returns nil if one renewal per HA cycle is enough.
-    package func renewalPause(ttl: Duration) -> Duration? {
-        guard case .held = claim, let granted, granted < ttl else { return nil }
-        return granted / 3
+    package func renewalInterval(ttl: Duration) -> Duration? {
+        guard case .held = claim, let grantedDuration, grantedDuration < ttl else { return nil }
+        return grantedDuration / 3
     }
-    package var isReleasing: Bool { releases > 0 }
+    package var isReleasing: Bool { pendingReleases > 0 }
     /// Whether a request for the leader lock is pending, so that this member could become its holder at any time.
-    package var isAsking: Bool { questions > 0 }
+    package var hasPendingRequest: Bool { pendingRequests > 0 }
 
     /// Returns the leader that this member allows to continue without the DCS.
     package func promisedLeader(at now: Moment, me: MemberName) -> MemberName? {
@@ -119,32 +119,32 @@ package struct LeaderLease: Sendable, Hashable {
     // MARK: Leader lock
 
     /// The state of the lease when a request about the leader lock was sent.
-    package struct Question: Sendable, Hashable {
+    package struct Request: Sendable, Hashable {
         package let sent: Moment
         /// Whether this member held a valid lease when it sent the request.
         package let wasHeld: Bool
-        fileprivate let life: Int
+        fileprivate let epoch: Int
     }
 
     /// Must be called before every request for the lock. Returns nil if the request is not allowed, because the lock is
     /// being released or a failsafe promise applies.
-    package mutating func askForKey(at now: Moment, me: MemberName) -> Question? {
+    package mutating func beginLockRequest(at now: Moment, me: MemberName) -> Request? {
         if isReleasing || promisedLeader(at: now, me: me) != nil { return nil }
-        questions += 1
-        return question(at: now)
+        pendingRequests += 1
+        return makeRequest(at: now)
     }
 
     /// Begins a request for a free lock. `cluster` is the state on which the race was decided, and it is recorded
     /// whether or not a response arrives.
-    package mutating func race(by cluster: Cluster?, at now: Moment, me: MemberName) -> Question? {
-        guard let question = askForKey(at: now, me: me) else { return nil }
+    package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> Request? {
+        guard let request = beginLockRequest(at: now, me: me) else { return nil }
         race = RaceBasis(cluster)
-        return question
+        return request
     }
 
     /// Captures the lease state before a failsafe request is sent to the other members.
-    package func question(at now: Moment) -> Question {
-        Question(sent: now, wasHeld: isValid(at: now), life: life)
+    package func makeRequest(at now: Moment) -> Request {
+        Request(sent: now, wasHeld: isValid(at: now), epoch: epoch)
     }
 
     /// Must be called after every request, even if there was no response. Returns nil if the claim was given up in the
@@ -152,44 +152,44 @@ package struct LeaderLease: Sendable, Hashable {
     ///
     /// The lease never exceeds `ttl`, even if the DCS grants more, because the other members assume `ttl` while the DCS
     /// is unreachable.
-    package mutating func learn(
-        _ answer: LeaderKeyAnswer, of question: Question, ttl: Duration
-    ) -> LeaderKeyOutcome? {
-        questions -= 1
-        guard question.life == life else { return nil }
-        switch answer {
+    package mutating func record(
+        _ response: LeaderLockResponse, for request: Request, ttl: Duration
+    ) -> LeaderLockOutcome? {
+        pendingRequests -= 1
+        guard request.epoch == epoch else { return nil }
+        switch response {
         case .held(let validity):
-            granted = min(validity, ttl)
-            claim = .held(until: question.sent + min(validity, ttl))
+            grantedDuration = min(validity, ttl)
+            claim = .held(until: request.sent + min(validity, ttl))
             (promise, agreedUntil) = (nil, nil)
         case .lostTo:
             claim = .none
             race = nil
         case .unknown:
             // The request might still have reached the DCS, and would have shortened the lease if `ttl` was lowered.
-            let end = question.sent + min(granted ?? ttl, ttl)
+            let end = request.sent + min(grantedDuration ?? ttl, ttl)
             if case .held(let until) = claim { claim = .held(until: min(until, end)) }
         }
-        follow()
-        return answer.outcome
+        updateDeadlines()
+        return response.outcome
     }
 
     /// Gives up the claim. Responses to pending requests cannot renew it.
     package mutating func giveUp() {
         claim = .none
-        life += 1
+        epoch += 1
     }
 
     /// Records that a release of the lock has started.
-    package mutating func release() {
-        releases += 1
+    package mutating func beginRelease() {
+        pendingReleases += 1
         giveUp()
     }
 
     /// Records that a release has finished, so the lock is gone or will expire. If the DCS did not respond, the race
     /// state is kept.
-    package mutating func released(_ outcome: WriteOutcome) {
-        releases -= 1
+    package mutating func endRelease(_ outcome: WriteOutcome) {
+        pendingReleases -= 1
         if case .unknown = outcome { return }
         race = nil
     }
@@ -197,107 +197,107 @@ package struct LeaderLease: Sendable, Hashable {
     // MARK: Failsafe mode
 
     /// Records the members' responses to a failsafe request and returns the resulting claim.
-    package mutating func learn(
-        _ answers: FailsafeAnswers, of question: Question, at now: Moment, _ settings: ClusterSettings
+    package mutating func record(
+        _ answers: FailsafeResponses, for request: Request, at now: Moment, _ settings: ClusterSettings
     ) -> Lease {
         // The claim was given up in the meantime, so the responses refer to a lease that no longer exists.
-        guard question.life == life else { return .none }
-        claim = answers.prolonged(claim, askedAt: question.sent, answeredAt: now, settings)
+        guard request.epoch == epoch else { return .none }
+        claim = answers.extendedLease(claim, sentAt: request.sent, receivedAt: now, settings)
         if answers.areUnanimous, case .held(let end) = claim { agreedUntil = end }
-        follow()
+        updateDeadlines()
         return claim
     }
 
     /// Records a promise. This must happen before the promise is sent.
-    package mutating func promise(_ promise: FailsafePromise) { self.promise = promise }
+    package mutating func recordPromise(_ promise: FailsafePromise) { self.promise = promise }
 
     // MARK: Leader race
 
     /// Records the cluster state that was read from the DCS.
-    package mutating func look(at cluster: Cluster, me: MemberName) {
-        hasSeenStore = true
-        race?.look(at: cluster, me: me)
+    package mutating func observe(_ cluster: Cluster, me: MemberName) {
+        hasSeenDCS = true
+        race?.observe(cluster, me: me)
         let areThere =
             cluster.members.contains { $0.name != me }
             || cluster.status.retainedSlots?.contains { $0 != me.slotName } == true
-        hasOthers = hasOthers == true || areThere
-        follow()
+        hasHadOtherMembers = hasHadOtherMembers == true || areThere
+        updateDeadlines()
     }
 
     /// Records that an earlier agent of this member has seen other members.
-    package mutating func hasHadOthers() {
-        hasOthers = true
-        follow()
+    package mutating func recordOtherMembers() {
+        hasHadOtherMembers = true
+        updateDeadlines()
     }
 
-    package mutating func nobodyHasLed() { race?.nobodyHasLed() }
-    package mutating func syncIsOurs() { race?.syncIsOurs() }
-    package mutating func tookOver(_ state: SyncState, from old: SyncState) { race?.tookOver(state, from: old) }
+    package mutating func recordNoInterveningLeader() { race?.recordNoInterveningLeader() }
+    package mutating func recordOwnSyncWrite() { race?.recordOwnSyncWrite() }
+    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) { race?.recordTakeover(state, from: old) }
 
     /// Ends the race, because its winner now has the role that the cluster requires of its leader.
-    package mutating func leads(at now: Moment) {
+    package mutating func finishRace(at now: Moment) {
         if race?.canEnd == true, isValid(at: now) { race = nil }
     }
 
     // MARK: Jobs and server state
 
-    package mutating func begins(_ task: Job) {
-        (self.task, isPromotionTold) = (task, false)
-        comesBackAsStandby =
-            switch task {
+    package mutating func recordJobStart(_ job: Job) {
+        (self.job, isPromotionRequested) = (job, false)
+        isStartingAsReplica =
+            switch job {
             case .start(.standby), .start(.standbyLeader): true
             default: false
             }
-        follow()
+        updateDeadlines()
     }
 
-    package mutating func promotionIsTold() { isPromotionTold = true }
+    package mutating func recordPromotionRequest() { isPromotionRequested = true }
 
     /// Records that the rules cancelled the job. A promotion is subject to the lease again, so it stops its server even
     /// in maintenance mode.
-    package mutating func taskIsCalledOff() { isPromotionTold = false }
+    package mutating func recordJobCancellation() { isPromotionRequested = false }
 
     /// Records that a job has ended. PostgreSQL is treated as a possible primary until the next observation.
-    package mutating func ends(_ task: Job) {
-        if self.task != task { return }
-        self.task = nil
+    package mutating func recordJobEnd(_ job: Job) {
+        if self.job != job { return }
+        self.job = nil
         isStandby = false
-        follow()
+        updateDeadlines()
     }
 
     /// Records the observed state of PostgreSQL. The deadline of a released lease stays until the server can no longer
     /// write, and no job can change that without a lease.
-    package mutating func look(at server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
+    package mutating func observe(_ server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
         // During a shutdown, a query result can be older than the last WAL record.
-        if server == .stopped || server.running != nil && !isStopping { hasWrittenLast = false }
+        if server == .stopped || server.running != nil && !isStopping { hasWrittenLastRecord = false }
         self.mayWrite = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
-        if server.running != nil { comesBackAsStandby = false }
-        if claim != .none { return follow() }
+        if server.running != nil { isStartingAsReplica = false }
+        if claim != .none { return updateDeadlines() }
         switch server {
-        case .stopped: leaveServerAlone()
+        case .stopped: disarm()
         // An earlier agent might have requested this replica's promotion, so its deadline stays until the DCS has been
         // read.
-        case .running(let running) where !running.isPrimary && (hasSeenStore || deadline != nil): leaveServerAlone()
+        case .running(let running) where !running.isPrimary && (hasSeenDCS || deadline != nil): disarm()
         case .running, .starting, .unresponsive: break
         }
     }
 
-    package mutating func hasStoppedWriting() {
-        hasWrittenLast = true
-        alarm = .unlimited
+    package mutating func recordLastWALRecord() {
+        hasWrittenLastRecord = true
+        watchdogDeadline = .unlimited
     }
 
     /// Removes both deadlines, so that the guards do not terminate a server that the agent deliberately leaves running.
-    package mutating func leaveServerAlone() { (deadline, alarm) = (.unlimited, .unlimited) }
+    package mutating func disarm() { (deadline, watchdogDeadline) = (.unlimited, .unlimited) }
 
-    private mutating func follow() {
+    private mutating func updateDeadlines() {
         // Maintenance mode also suspends a deadline that an earlier agent has set.
-        if isPaused { (deadline, alarm) = (deadline ?? .unlimited, .unlimited) }
+        if isPaused { (deadline, watchdogDeadline) = (deadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = claim else { return }
-        alarm = isPaused || hasWrittenLast || comesBackAsStandby || !mayWrite ? .unlimited : .until(end)
+        watchdogDeadline = isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)
         // A replica or a standby leader can outlive its lease, because it accepts no writes.
-        let isHarmless = comesBackAsStandby || isStandby && task != .promote
-        deadline = isPaused || hasOthers == false || isHarmless ? .unlimited : .until(end)
+        let isHarmless = isStartingAsReplica || isStandby && job != .promote
+        deadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)
     }
 }

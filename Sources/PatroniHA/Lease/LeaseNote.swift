@@ -5,16 +5,16 @@ import PatroniSupport
 
 /// No other member can have become the leader before `until`. This member's next agent can therefore continue until
 /// then, using the lease and failsafe mode just as this agent would.
-package struct LeaseNote: Sendable, Hashable {
+package struct PersistedLease: Sendable, Hashable {
     package var member: MemberName
     package var until: Moment
     /// The other members that the DCS might list in `failsafe`, or nil if this member is not known to be listed.
-    package var circle: [MemberName: String]?
+    package var failsafePeers: [MemberName: String]?
 
-    package init(member: MemberName, until: Moment, circle: [MemberName: String]?) {
+    package init(member: MemberName, until: Moment, failsafePeers: [MemberName: String]?) {
         self.member = member
         self.until = until
-        self.circle = circle
+        self.failsafePeers = failsafePeers
     }
 
     /// Serializes the lease. `boot` identifies the host's current boot, because a ``Moment`` is meaningless after a
@@ -23,9 +23,9 @@ package struct LeaseNote: Sendable, Hashable {
         var object: JSONObject = [
             "member": .string(member.text), "boot": .string(boot), "until": .int(until.nanoseconds),
         ]
-        if let circle {
+        if let failsafePeers {
             object["failsafe"] = .object(
-                JSONObject(circle.sorted { $0.key < $1.key }.map { ($0.key.text, JSON.string($0.value)) }))
+                JSONObject(failsafePeers.sorted { $0.key < $1.key }.map { ($0.key.text, JSON.string($0.value)) }))
         }
         return object.text()
     }
@@ -36,11 +36,11 @@ package struct LeaseNote: Sendable, Hashable {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             object["boot"]?.string == boot, let until = object["until"]?.int
         else { return nil }
-        var circle: [MemberName: String]?
+        var failsafePeers: [MemberName: String]?
         if let map = object["failsafe"]?.object {
-            circle = [:]
-            for (name, address) in map.pairs { circle?[MemberName(name)] = address.string }
+            failsafePeers = [:]
+            for (name, address) in map.pairs { failsafePeers?[MemberName(name)] = address.string }
         }
-        self.init(member: member, until: Moment(nanoseconds: until), circle: circle)
+        self.init(member: member, until: Moment(nanoseconds: until), failsafePeers: failsafePeers)
     }
 }

@@ -16,7 +16,7 @@ package struct Promotion: Sendable, Hashable {
         /// Run the operator's `pre_promote` script.
         case runScript
         /// Check in the DCS whether another member has been the leader since the election.
-        case askStore
+        case verifyInDCS
         /// Write `/sync` if it still has the version that the election was based on.
         case writeSync(SyncState, ifVersion: KeyVersion?)
         /// Set the standbys that the first commit waits for. Nil selects the operator's configured value.
@@ -26,13 +26,13 @@ package struct Promotion: Sendable, Hashable {
         case promote(TimelineClaim)
         /// Stop PostgreSQL after a failed promotion request, so that it cannot become a primary later.
         case stopServer
-        case releaseKey
+        case releaseLock
         /// Wait before another attempt, because the DCS or PostgreSQL has just failed.
         case pause(Duration)
-        case finished(Ending)
+        case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case armGuards, runScript, askStore, writeSync, setNames, claimTimeline, promote, stopServer, releaseKey
+            case armGuards, runScript, verifyInDCS = "askStore", writeSync, setNames, claimTimeline, promote, stopServer, releaseLock = "releaseKey"
             case pause, finished
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
@@ -40,9 +40,9 @@ package struct Promotion: Sendable, Hashable {
         /// Whether the step needs a valid lease because it creates a primary or writes on behalf of one.
         package var needsLease: Bool {
             switch self {
-            case .askStore, .writeSync, .claimTimeline, .promote: true
+            case .verifyInDCS, .writeSync, .claimTimeline, .promote: true
             case .setNames(let names): names == nil
-            case .armGuards, .runScript, .stopServer, .releaseKey, .pause, .finished: false
+            case .armGuards, .runScript, .stopServer, .releaseLock, .pause, .finished: false
             }
         }
     }
@@ -54,9 +54,9 @@ package struct Promotion: Sendable, Hashable {
         case scriptFailed(String)
         /// No other member has been the leader since the election. The value holds the current replication mode and
         /// `/sync` as of the election.
-        case nobodyHasLed(Terms)
-        case somebodyHasLed(String)
-        case storeSilent(StoreFailure)
+        case noInterveningLeader(Terms)
+        case interveningLeader(String)
+        case dcsUnreachable(DCSError)
         /// `isOurs` is true if the write conflicted but the key already has the intended value.
         case syncWritten(WriteOutcome, isOurs: Bool)
         case namesSet
@@ -67,15 +67,15 @@ package struct Promotion: Sendable, Hashable {
         case promotionFailed(String, wasTold: Bool)
         case serverStopped
         case serverNotStopped(String)
-        case keyReleased
+        case lockReleased
         case paused
         /// The lease has expired or the job was cancelled.
         case refused(String)
 
         private enum CodingKeys: String, CodingKey {
-            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, nobodyHasLed, somebodyHasLed, storeSilent
+            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, noInterveningLeader = "nobodyHasLed", interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
             case syncWritten, namesSet, namesNotSet, timelineClaimed, timelineNotClaimed, promoted, promotionFailed
-            case serverStopped, serverNotStopped, keyReleased, paused, refused
+            case serverStopped, serverNotStopped, lockReleased = "keyReleased", paused, refused
         }
         private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
         private enum PromotionFailedCodingKeys: String, CodingKey { case _0, wasTold }
@@ -119,13 +119,13 @@ package struct Promotion: Sendable, Hashable {
 
         package var names: SynchronousNames {
             let takeover = takeover
-            if takeover.count == 0 { return isStrict ? .anybody : .nobody }
+            if takeover.count == 0 { return isStrict ? .anyStandby : .noStandby }
             return canWaitForAny
                 ? .any(takeover.count, of: takeover.names) : .first(takeover.count, of: takeover.names)
         }
     }
 
-    package enum Ending: Sendable, Hashable, Codable {
+    package enum Outcome: Sendable, Hashable, Codable {
         case succeeded
         /// The leader race starts again. This server is not at fault.
         case postponed(String)
@@ -137,7 +137,7 @@ package struct Promotion: Sendable, Hashable {
     private var step = Step.armGuards
     private var terms: Terms?
     /// The outcome to report after the remaining cleanup steps.
-    private var ending = Ending.succeeded
+    private var ending = Outcome.succeeded
 
     package init() {}
 
@@ -145,23 +145,23 @@ package struct Promotion: Sendable, Hashable {
     package func next() -> Step { step }
 
     /// Records the result of a step. Late events are ignored.
-    package mutating func learn(_ event: Event) {
+    package mutating func record(_ event: Event) {
         switch (step, event) {
         case (.finished, _): break
         case (_, .refused(let why)): step = .finished(.failed(why))
         case (.armGuards, .guardsArmed): step = .runScript
-        case (.armGuards, .guardsMissing(let why)): giveAway(.failed(why))
-        case (.runScript, .scriptEnded): step = .askStore
+        case (.armGuards, .guardsMissing(let why)): abandon(.failed(why))
+        case (.runScript, .scriptEnded): step = .verifyInDCS
         case (.runScript, .scriptFailed(let why)):
-            giveAway(.failed("Promotion cancelled because the pre-promote script failed: \(why)"))
-        case (.askStore, .nobodyHasLed(let terms)):
+            abandon(.failed("Promotion cancelled because the pre-promote script failed: \(why)"))
+        case (.verifyInDCS, .noInterveningLeader(let terms)):
             self.terms = terms
             step = terms.isSynchronous ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setNames(nil)
-        case (.askStore, .somebodyHasLed(let change)):
-            giveAway(.postponed("somebody has led since the members were asked: \(change)"))
-        case (.askStore, .storeSilent(let failure)):
+        case (.verifyInDCS, .interveningLeader(let change)):
+            abandon(.postponed("somebody has led since the members were asked: \(change)"))
+        case (.verifyInDCS, .dcsUnreachable(let failure)):
             tryAgain("the store does not say whether somebody has led since: \(failure)")
-        case (.writeSync, .syncWritten(let outcome, let isOurs)): syncWritten(outcome, isOurs)
+        case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
         case (.setNames, .namesSet): step = .claimTimeline
         case (.setNames(let names), .namesNotSet(let why)) where names != nil && terms?.needsNames == true:
             tryAgain("synchronous_standby_names could not be set: \(why)", after: .seconds(1))
@@ -172,28 +172,28 @@ package struct Promotion: Sendable, Hashable {
         case (.promote, .promotionFailed(let why, let wasTold)):
             ending = .failed(why)
             step = wasTold ? .stopServer : .finished(ending)
-        case (.stopServer, .serverStopped): step = .releaseKey
+        case (.stopServer, .serverStopped): step = .releaseLock
         // The leader lock must be kept, because this server might still become a primary.
         case (.stopServer, .serverNotStopped): step = .finished(ending)
-        case (.releaseKey, .keyReleased), (.pause, .paused): step = .finished(ending)
+        case (.releaseLock, .lockReleased), (.pause, .paused): step = .finished(ending)
         default: break
         }
     }
 
     /// Handles the outcome of writing `/sync`. If another member changed it since the race, this member might no longer
     /// be synchronous, so the promotion is abandoned and the race starts again.
-    private mutating func syncWritten(_ outcome: WriteOutcome, _ isOurs: Bool) {
+    private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
         case .written: step = .setNames(terms?.names)
         case .conflict where isOurs: step = .finished(.postponed("an earlier write of the sync key has landed"))
-        case .conflict: giveAway(.postponed("synchronous replication state was updated by somebody else"))
+        case .conflict: abandon(.postponed("synchronous replication state was updated by somebody else"))
         case .unknown(let failure): tryAgain("the store did not say whether the sync key was written: \(failure)")
         }
     }
 
-    private mutating func giveAway(_ ending: Ending) {
+    private mutating func abandon(_ ending: Outcome) {
         self.ending = ending
-        step = .releaseKey
+        step = .releaseLock
     }
 
     private mutating func tryAgain(_ why: String, after delay: Duration = .milliseconds(200)) {

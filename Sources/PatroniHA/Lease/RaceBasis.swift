@@ -10,57 +10,57 @@ import PatroniClusterModel
 /// reported in between is the leader's own.
 package struct RaceBasis: Sendable, Hashable {
     /// The values in the DCS that only a leader changes.
-    private struct Traces: Sendable, Hashable {
+    private struct LeaderMarkers: Sendable, Hashable {
         var timeline: Timeline?
         var position: LSN?
     }
 
     /// The values at the time of the race. They are cleared once it is certain that no other member has been the leader
     /// since.
-    private var traces: Traces?
+    private var markers: LeaderMarkers?
     /// The contents of `/sync` at the time of the race, or nil after this member has written the key.
     package private(set) var sync: SyncState?
     /// The value written to `/sync` together with the leader lock in a takeover.
-    package private(set) var taken: SyncState?
+    package private(set) var takeoverSync: SyncState?
     /// Whether a later DCS read has shown that this member holds the lock.
     private var isConfirmed = false
 
     /// Creates the basis from the cluster state on which the race is decided.
     package init(_ cluster: Cluster?) {
-        traces = Traces(timeline: cluster?.timeline, position: cluster?.status.position)
+        markers = LeaderMarkers(timeline: cluster?.timeline, position: cluster?.status.position)
         sync = cluster?.sync
     }
 
     /// Whether the DCS must be checked for an intervening leader.
-    package var isDoubtful: Bool { traces != nil }
+    package var needsVerification: Bool { markers != nil }
 
     /// Describes what another leader has changed since the race, or returns nil if there cannot have been one.
     package func change(in cluster: Cluster) -> String? {
         func text(_ value: (some CustomStringConvertible)?) -> String { value.map { "\($0)" } ?? "unknown" }
-        guard let traces else { return nil }
-        if cluster.timeline != traces.timeline {
-            return "the timeline was \(text(traces.timeline)) and is \(text(cluster.timeline))"
+        guard let markers else { return nil }
+        if cluster.timeline != markers.timeline {
+            return "the timeline was \(text(markers.timeline)) and is \(text(cluster.timeline))"
         }
-        if cluster.status.position != traces.position {
-            return "the position was \(text(traces.position)) and is \(text(cluster.status.position))"
+        if cluster.status.position != markers.position {
+            return "the position was \(text(markers.position)) and is \(text(cluster.status.position))"
         }
         return nil
     }
 
     /// Records that no other member has been the leader since the race. None can be while this member holds the lock.
-    package mutating func nobodyHasLed() { traces = nil }
+    package mutating func recordNoInterveningLeader() { markers = nil }
 
     /// Records a takeover that replaced `old`, the `/sync` on which it was decided. A new leader writes `/sync` first,
     /// so the unchanged version proves that there was no intervening leader.
-    package mutating func tookOver(_ state: SyncState, from old: SyncState) {
-        (taken, traces, sync) = (state, nil, old)
+    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) {
+        (takeoverSync, markers, sync) = (state, nil, old)
     }
 
     /// Records that this member has written `/sync`.
-    package mutating func syncIsOurs() { sync = nil }
+    package mutating func recordOwnSyncWrite() { sync = nil }
 
     /// Records a later DCS read.
-    package mutating func look(at cluster: Cluster, me: MemberName) {
+    package mutating func observe(_ cluster: Cluster, me: MemberName) {
         if cluster.leader?.name == me { isConfirmed = true }
     }
 

@@ -24,13 +24,13 @@ package struct TimelineClaim: Sendable, Hashable, Codable {
             .compactMap { $0 }
         let newest = max(own, others.max() ?? own)
         // A gap of more than a thousand IDs is not caused by promotions, and each skipped ID costs a history file.
-        let next = newest.rawValue - own.rawValue > Self.mostSkipped ? own.next : newest.next
-        new = wasStandbyCluster ? Timeline(next.rawValue + Self.leftToOtherSite) : next
+        let next = newest.rawValue - own.rawValue > Self.maximumSkipped ? own.next : newest.next
+        new = wasStandbyCluster ? Timeline(next.rawValue + Self.reservedForOtherSite) : next
     }
 
-    private static let mostSkipped: UInt32 = 1000
+    private static let maximumSkipped: UInt32 = 1000
     /// The number of failovers that the other site can have before one site replicates from the other again.
-    private static let leftToOtherSite: UInt32 = 10
+    private static let reservedForOtherSite: UInt32 = 10
 
     /// The IDs that were assigned to other promotions, which this server might not have seen.
     package var skipped: [Timeline] { ((own.rawValue + 1)..<new.rawValue).map { Timeline($0) } }

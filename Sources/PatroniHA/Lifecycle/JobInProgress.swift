@@ -7,90 +7,90 @@ import PatroniSupport
 enum JobInProgress {
     static let table = RuleTable(
         "job-in-progress", "A long task is under way, or was called off this turn.",
-        when: { $0.job != nil || $0.did(.cancelJob) },
+        when: { $0.job != nil || $0.hasPerformed(.cancelJob) },
         [
             Rule("start-called-off", "The start took too long: stop what there is of it and let another member lead.") {
-                now in
-                guard now.job == nil, now.facts.renewal == .held else { return nil }
+                situation in
+                guard situation.job == nil, situation.facts.renewal == .held else { return nil }
                 return .act(.begin(.demote(.immediate)), because: .stoppedStartTimeout)
             },
-            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") { now in
-                now.job == nil && !now.mayBeWritable ? .settled(.lookingAgain, again: .zero) : nil
+            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") { situation in
+                situation.job == nil && !situation.mayBeWritable ? .settled(.recheckingAfterCancel, again: .zero) : nil
             },
             Rule(
                 "primary-start-timeout",
                 "A primary that takes too long to start gives way, if a standby can take over (HA-150, HA-151)."
-            ) { now in
-                guard now.holdsLeaderKey, !now.isPaused, let limit = startLimit(now), startingFor(now) > limit else {
+            ) { situation in
+                guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation), elapsedStartTime(situation) > limit else {
                     return nil
                 }
-                return now.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedStartTimeout))
+                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedStartTimeout))
             },
             Rule(
                 "promotion-stands-still",
                 "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if a standby can take over."
-            ) { now in
-                guard now.job == .promote, now.observation.job?.isPastReturn == true, now.holdsLeaderKey, !now.isPaused,
-                    let since = now.memory.replay?.since, now.observation.now - since >= replayPatience
+            ) { situation in
+                guard situation.job == .promote, situation.observation.job?.isIrreversible == true, situation.holdsLeaderLock, !situation.isPaused,
+                    let since = situation.memory.replay?.since, situation.observation.now - since >= replayStallTimeout
                 else { return nil }
-                return now.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStandsStill))
+                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
             Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
-                now in
-                guard let job = now.job, !job.isDemotion, now.memory.bootstrap == .notOurs, hasLostTheKey(now) else {
+                situation in
+                guard let job = situation.job, !job.isDemotion, situation.memory.bootstrap == .inactive, hasLostLeaderLock(situation) else {
                     return nil
                 }
-                let isBeforeOrder = job == .promote && now.observation.job?.isPastReturn != true
-                if now.isPaused, !isBeforeOrder, !now.hasUnfinishedPromotion { return nil }
-                guard now.mayBeWritable || now.willBeWritable else { return nil }
+                let isBeforeOrder = job == .promote && situation.observation.job?.isIrreversible != true
+                if situation.isPaused, !isBeforeOrder, !situation.hasUnfinishedPromotion { return nil }
+                guard situation.mayBeWritable || situation.willBeWritable else { return nil }
                 return .act(.cancelJob, because: job == .promote ? .promotionLost : .jobLost(job))
             },
             Rule(
                 "old-database",
                 "The cluster has got a new major version meanwhile: what this member does with its old data leads nowhere."
-            ) { now in
-                switch now.job {
+            ) { situation in
+                switch situation.job {
                 case .start(.standby), .rewind, .checkDivergence, .follow, .copySlots:
-                    Upgrading.hasOldDatabase(now) ? .act(.cancelJob, because: .hasOldDatabase) : nil
+                    Upgrading.hasOldDatabase(situation) ? .act(.cancelJob, because: .hasOldDatabase) : nil
                 default: nil
                 }
             },
-            Rule("keep-the-key", "The key was renewed; the task goes on (HA-161).") { now in
-                guard let job = now.job, now.facts.renewal == .held else { return nil }
-                return .settled(.keepingTheKey(during: job))
+            Rule("keep-the-key", "The key was renewed; the task goes on (HA-161).") { situation in
+                guard let job = situation.job, situation.facts.renewal == .held else { return nil }
+                return .settled(.renewedLock(during: job))
             },
-            Rule("wait", "Everything else waits for its end (HA-163).") { now in
-                now.job.map { job in
-                    now.memory.comesBackAfterDemotion(by: job)
-                        ? .settled(.startingAfterDemotion) : .settled(.jobInProgress(now.memory.whole(of: job)))
+            Rule("wait", "Everything else waits for its end (HA-163).") { situation in
+                situation.job.map { job in
+                    situation.memory.isStartAfterDemotion(job)
+                        ? .settled(.startingAfterDemotion) : .settled(.jobInProgress(situation.memory.reportedJob(for: job)))
                 }
             },
         ])
 
     /// How long replay can stall during a promotion. A single WAL record can take long to replay, for example if it
     /// removes thousands of files.
-    static let replayPatience: Duration = .seconds(60)
+    static let replayStallTimeout: Duration = .seconds(60)
 
     /// Returns the timeout of the running start, or nil if the job does not start a primary.
-    private static func startLimit(_ now: Situation) -> Duration? {
-        switch now.job {
-        case .start(.primary): now.settings.primaryStartTimeout
-        case .restart(let limit) where now.memory.role == .primary: limit ?? now.settings.primaryStartTimeout
+    private static func startTimeout(_ situation: Situation) -> Duration? {
+        switch situation.job {
+        case .start(.primary): situation.settings.primaryStartTimeout
+        case .restart(let limit) where situation.memory.role == .primary: limit ?? situation.settings.primaryStartTimeout
         default: nil
         }
     }
 
     /// Returns how long PostgreSQL has been starting. For a restart, the time spent on the shutdown is excluded.
-    private static func startingFor(_ now: Situation) -> Duration {
-        let began = now.job == .start(.primary) ? now.observation.job?.since : now.memory.startingSince
-        return now.observation.now - (began ?? now.observation.now)
+    private static func elapsedStartTime(_ situation: Situation) -> Duration {
+        let began = situation.job == .start(.primary) ? situation.observation.job?.since : situation.memory.startingSince
+        return situation.observation.now - (began ?? situation.observation.now)
     }
 
-    private static func hasLostTheKey(_ now: Situation) -> Bool {
+    private static func hasLostLeaderLock(_ situation: Situation) -> Bool {
         // The DCS might have been read before this member's takeover.
-        if let leader = now.leader {
-            return leader != now.me && !(now.did(.takeOver) && now.facts.acquisition == .held)
+        if let leader = situation.leader {
+            return leader != situation.me && !(situation.hasPerformed(.takeOver) && situation.facts.acquisition == .held)
         }
-        return now.isUnlocked && now.facts.acquisition != .held && now.leaseLeft == .zero
+        return situation.isUnlocked && situation.facts.acquisition != .held && situation.remainingLease == .zero
     }
 }

@@ -33,21 +33,21 @@ package enum OperatorRequest: Sendable, Hashable {
 }
 
 /// The decision on an operator's request.
-package enum OperatorAnswer: Sendable, Hashable {
+package enum OperatorRequestOutcome: Sendable, Hashable {
     /// Start the job, after cancelling the running job if one is given.
     case begin(Job, cancelling: Job?)
-    case refused(Refusal)
+    case refused(OperatorRequestRefusal)
 }
 
 /// The reason for rejecting an operator's request. `text` is the message for the operator (API-168, API-176).
-package enum Refusal: Sendable, Hashable {
+package enum OperatorRequestRefusal: Sendable, Hashable {
     case restartConditions(RestartCondition)
     case alreadyInProgress(Job)
     case noLeader
     case isLeader
     /// The leader's address is unknown, so there is no clone source and the data directory is kept.
     case noSource(MemberName)
-    case storeSilent(StoreFailure)
+    case dcsUnreachable(DCSError)
     /// The member is waiting for its first clone. Patroni reports this as a server that is still starting.
     case noDatabase
 
@@ -58,7 +58,7 @@ package enum Refusal: Sendable, Hashable {
         case .noLeader: "Cluster has no leader, can not reinitialize"
         case .isLeader: "I am the leader, can not reinitialize"
         case .noSource(let leader): "Address of the leader (\(leader)) is not known, can not reinitialize"
-        case .storeSilent(let failure): "DCS is not accessible: \(failure)"
+        case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
         case .noDatabase: "postgres is still starting"
         }
     }
@@ -76,37 +76,37 @@ package enum RestartCondition: String, Sendable, Hashable {
 extension OperatorRequest {
     /// Decides on the request. The observation must be current, because a stale one could cause a leader to be
     /// reinitialized.
-    package func answer(_ now: Observation, _ memory: Memory, isRestartPending: Bool) -> OperatorAnswer {
+    package func evaluate(_ observation: Observation, _ memory: RuleMemory, isRestartPending: Bool) -> OperatorRequestOutcome {
         switch self {
         case .restart(let request):
-            if let condition = request.unmet(by: now, memory, isRestartPending: isRestartPending) {
+            if let condition = request.unmetCondition(by: observation, memory, isRestartPending: isRestartPending) {
                 return .refused(.restartConditions(condition))
             }
-            if let job = now.job?.job { return .refused(.alreadyInProgress(job)) }
-            guard case .holds = now.directory else { return .refused(.noDatabase) }
+            if let job = observation.job?.job { return .refused(.alreadyInProgress(job)) }
+            guard case .initialized = observation.directory else { return .refused(.noDatabase) }
             return .begin(.restart(startTimeout: request.timeout), cancelling: nil)
         case .reinitialize(let force, let fromLeader):
-            return Self.reinitialize(Situation(now, memory), force: force, fromLeader: fromLeader)
+            return Self.reinitialize(Situation(observation, memory), force: force, fromLeader: fromLeader)
         }
     }
 
-    private static func reinitialize(_ now: Situation, force: Bool, fromLeader: Bool) -> OperatorAnswer {
-        if case .silent(let failure) = now.observation.store { return .refused(.storeSilent(failure)) }
-        guard let leader = now.leader else { return .refused(.noLeader) }
-        if leader == now.me { return .refused(.isLeader) }
-        if let job = now.job, !force { return .refused(.alreadyInProgress(job)) }
-        guard now.cluster?.leaderMember?.connectionURL != nil else { return .refused(.noSource(leader)) }
-        if fromLeader { return .begin(.reinitializeFromLeader(leader), cancelling: now.job) }
-        let source = EmptyDataDirectory.cloneSource(now, leader: leader)
-        return .begin(.reinitialize(from: source), cancelling: now.job)
+    private static func reinitialize(_ situation: Situation, force: Bool, fromLeader: Bool) -> OperatorRequestOutcome {
+        if case .unreachable(let failure) = situation.observation.dcs { return .refused(.dcsUnreachable(failure)) }
+        guard let leader = situation.leader else { return .refused(.noLeader) }
+        if leader == situation.me { return .refused(.isLeader) }
+        if let job = situation.job, !force { return .refused(.alreadyInProgress(job)) }
+        guard situation.cluster?.leaderMember?.connectionURL != nil else { return .refused(.noSource(leader)) }
+        if fromLeader { return .begin(.reinitializeFromLeader(leader), cancelling: situation.job) }
+        let source = EmptyDataDirectory.cloneSource(situation, leader: leader)
+        return .begin(.reinitialize(from: source), cancelling: situation.job)
     }
 }
 
 extension RestartRequest {
     /// Returns the first condition that is not met, or nil if all are met. Patroni logs the last one instead.
-    fileprivate func unmet(by now: Observation, _ memory: Memory, isRestartPending: Bool) -> RestartCondition? {
+    fileprivate func unmetCondition(by observation: Observation, _ memory: RuleMemory, isRestartPending: Bool) -> RestartCondition? {
         if onlyIfPending == true, !isRestartPending { return .pending }
-        if let olderThan, let version = now.server.running?.version, version >= olderThan { return .version }
+        if let olderThan, let version = observation.server.running?.version, version >= olderThan { return .version }
         if let role, role != memory.role { return .role }
         return nil
     }
@@ -125,7 +125,7 @@ package struct ScheduledRestart: Sendable, Hashable {
         self.postmasterStart = postmasterStart
     }
 
-    package enum Due: Sendable, Hashable {
+    package enum DueState: Sendable, Hashable {
         /// The restart is not due yet, or the cluster is in maintenance mode.
         case later
         /// Drop the request, because PostgreSQL has been restarted in the meantime.
@@ -136,12 +136,12 @@ package struct ScheduledRestart: Sendable, Hashable {
         case now
     }
 
-    package func due(_ now: Observation) -> Due {
-        if now.job != nil { return .later }
-        if let seen = now.server.running?.postmasterStart, let postmasterStart, seen != postmasterStart {
+    package func dueState(_ observation: Observation) -> DueState {
+        if observation.job != nil { return .later }
+        if let seen = observation.server.running?.postmasterStart, let postmasterStart, seen != postmasterStart {
             return .alreadyRestarted
         }
-        if now.settings.isPaused || at.time > now.wallTime { return .later }
-        return now.wallTime - at.time > now.settings.loopWait * 3 / 2 ? .stale : .now
+        if observation.settings.isPaused || at.time > observation.wallTime { return .later }
+        return observation.wallTime - at.time > observation.settings.loopWait * 3 / 2 ? .stale : .now
     }
 }

@@ -14,51 +14,51 @@ package struct Shutdown: Sendable, Hashable {
         /// Cancel the running job and everything that it started.
         case cancelJob(Job)
         /// Request the shutdown without waiting for it to complete.
-        case orderStop(StopMode)
+        case requestStop(StopMode)
         /// Wait until `pg_control` shows "shut down", the postmaster exits, or the optional timeout expires.
         case watchServer(atMost: Duration?)
         /// Query the LSNs of these members.
-        case askPeers([Member])
+        case queryPeers([Member])
         /// Write the LSN to the DCS, then release the leader lock.
-        case releaseKey(position: LSN?)
+        case releaseLock(position: LSN?)
         /// Write the LSN of the last WAL record to the DCS and keep the leader lock.
         case writePosition(LSN)
         /// Publish the member as stopped.
         case publishMember
-        case finished(Ending)
+        case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case cancelJob, orderStop, watchServer, askPeers, releaseKey, writePosition, publishMember, finished
+            case cancelJob, requestStop = "orderStop", watchServer, queryPeers = "askPeers", releaseLock = "releaseKey", writePosition, publishMember, finished
         }
         private enum WatchServerCodingKeys: String, CodingKey { case atMost }
-        private enum ReleaseKeyCodingKeys: String, CodingKey { case position }
+        private enum ReleaseLockCodingKeys: String, CodingKey { case position }
     }
 
     package enum Event: Sendable, Hashable, Codable {
         case jobEnded
-        case stopOrdered
+        case stopRequested
         /// `pg_control` shows "shut down" while the postmaster is still running.
         case checkpointWritten(ShutdownCheckpoint, at: Moment)
         /// Nothing changed before the timeout.
-        case nothingYet
+        case timedOut
         case peers([PeerStatus], at: Moment)
         /// The postmaster has exited. The checkpoint is nil if the shutdown was not clean.
         case serverStopped(ShutdownCheckpoint?)
         /// PostgreSQL could not be stopped in time.
         case stopFailed(String)
-        case keyReleased(WriteOutcome)
+        case lockReleased(WriteOutcome)
         case positionWritten
         case memberPublished
 
         private enum CodingKeys: String, CodingKey {
-            case jobEnded, stopOrdered, checkpointWritten, nothingYet, peers, serverStopped, stopFailed, keyReleased
+            case jobEnded, stopRequested = "stopOrdered", checkpointWritten, timedOut = "nothingYet", peers, serverStopped, stopFailed, lockReleased = "keyReleased"
             case positionWritten, memberPublished
         }
         private enum CheckpointWrittenCodingKeys: String, CodingKey { case _0, at }
         private enum PeersCodingKeys: String, CodingKey { case _0, at }
     }
 
-    package enum Ending: Sendable, Hashable, Codable {
+    package enum Outcome: Sendable, Hashable, Codable {
         /// PostgreSQL and the leader lock are left unchanged.
         case leftRunning(Reason)
         case stopped
@@ -102,15 +102,15 @@ package struct Shutdown: Sendable, Hashable {
     private enum Phase: Sendable, Hashable {
         case begin
         case stopping
-        case handingOver(Handover, Handing)
+        case handingOver(Handover, HandoverPhase)
         case releasing(position: LSN?, thenStopped: Bool)
         case released
         case stopped(LSN?)
         case publishing
-        case ended(Ending)
+        case ended(Outcome)
     }
 
-    private enum Handing: Sendable, Hashable {
+    private enum HandoverPhase: Sendable, Hashable {
         case ask
         case wait(Duration)
         case report(then: Duration?)
@@ -122,7 +122,7 @@ package struct Shutdown: Sendable, Hashable {
     private let settings: ClusterSettings
     private let isLeader: Bool
     private let purpose: Purpose
-    private let staysUp: Ending.Reason?
+    private let reasonToKeepRunning: Outcome.Reason?
     private var job: Job?
     private var phase = Phase.begin
     private var hasReported = false
@@ -135,10 +135,10 @@ package struct Shutdown: Sendable, Hashable {
         job = observation.job?.job
         // In maintenance mode, PostgreSQL is stopped for an operator's failover but not when the agent exits (HA-169,
         // HA-172).
-        staysUp =
+        reasonToKeepRunning =
             observation.settings.isPaused && observation.isShuttingDown
             ? .paused : purpose == .neverJoined ? .neverJoined : nil
-        if case .cluster(let cluster) = observation.store {
+        if case .cluster(let cluster) = observation.dcs {
             self.cluster = cluster
             isLeader = cluster.leader?.name == observation.me && observation.lease.isValid(at: observation.now)
         } else {
@@ -151,42 +151,42 @@ package struct Shutdown: Sendable, Hashable {
     package func next() -> Step {
         if let job { return .cancelJob(job) }
         switch phase {
-        case .begin: return staysUp.map { .finished(.leftRunning($0)) } ?? .orderStop(.fast)
+        case .begin: return reasonToKeepRunning.map { .finished(.leftRunning($0)) } ?? .requestStop(.fast)
         case .stopping, .released: return .watchServer(atMost: nil)
-        case .handingOver(let handover, .ask): return .askPeers(handover.candidates)
+        case .handingOver(let handover, .ask): return .queryPeers(handover.candidates)
         case .handingOver(_, .wait(let pause)): return .watchServer(atMost: pause)
         case .handingOver(let handover, .report): return .writePosition(position(handover.checkpoint))
         case .handingOver(_, .waitForEnd): return .watchServer(atMost: nil)
-        case .releasing(let position, _), .stopped(let position): return .releaseKey(position: position)
+        case .releasing(let position, _), .stopped(let position): return .releaseLock(position: position)
         case .publishing: return .publishMember
         case .ended(let ending): return .finished(ending)
         }
     }
 
     /// Records the result of a step. Late events are ignored.
-    package mutating func learn(_ event: Event) {
+    package mutating func record(_ event: Event) {
         switch (phase, event) {
         case (_, .jobEnded): job = nil
         case (.ended, _): break
         case (_, .stopFailed(let why)): phase = .ended(.stopFailed(why))
-        case (_, .serverStopped(let checkpoint)): serverStopped(checkpoint)
-        case (.begin, .stopOrdered): phase = .stopping
-        case (.stopping, .checkpointWritten(let checkpoint, let now)): checkpointWritten(checkpoint, now)
-        case (.handingOver(let handover, .ask), .peers(let peers, let now)): judge(handover, peers, now)
+        case (_, .serverStopped(let checkpoint)): handleServerStop(checkpoint)
+        case (.begin, .stopRequested): phase = .stopping
+        case (.stopping, .checkpointWritten(let checkpoint, let now)): handleCheckpoint(checkpoint, now)
+        case (.handingOver(let handover, .ask), .peers(let peers, let now)): evaluateHandover(handover, peers, now)
         case (.handingOver(let handover, .report(let pause)), .positionWritten):
             hasReported = true
-            phase = .handingOver(handover, pause.map(Handing.wait) ?? .waitForEnd)
-        case (.handingOver(let handover, .wait), .nothingYet): phase = .handingOver(handover, .ask)
-        case (.releasing(_, let thenStopped), .keyReleased(let outcome)):
+            phase = .handingOver(handover, pause.map(HandoverPhase.wait) ?? .waitForEnd)
+        case (.handingOver(let handover, .wait), .timedOut): phase = .handingOver(handover, .ask)
+        case (.releasing(_, let thenStopped), .lockReleased(let outcome)):
             hasReleased = outcome.isWritten || outcome == .conflict
             phase = thenStopped ? .publishing : .released
-        case (.stopped, .keyReleased): phase = .publishing
+        case (.stopped, .lockReleased): phase = .publishing
         case (.publishing, .memberPublished): phase = .ended(.stopped)
         default: break
         }
     }
 
-    private mutating func checkpointWritten(_ checkpoint: ShutdownCheckpoint, _ now: Moment) {
+    private mutating func handleCheckpoint(_ checkpoint: ShutdownCheckpoint, _ now: Moment) {
         guard isLeader, purpose != .becomingStandby(isArchiving: true), let cluster else { return }
         let handover = Handover(me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, since: now)
         phase = .handingOver(handover, handover.candidates.isEmpty ? .report(then: nil) : .ask)
@@ -197,18 +197,18 @@ package struct Shutdown: Sendable, Hashable {
         if case .becomingStandby = purpose { checkpoint.location } else { checkpoint.lastPosition }
     }
 
-    private mutating func judge(_ handover: Handover, _ peers: [PeerStatus], _ now: Moment) {
-        switch handover.answer(peers, at: now) {
+    private mutating func evaluateHandover(_ handover: Handover, _ peers: [PeerStatus], _ now: Moment) {
+        switch handover.evaluate(peers, at: now) {
         case .release: phase = .releasing(position: position(handover.checkpoint), thenStopped: false)
         // After one second of waiting, the LSN of the last WAL record is written to the DCS for the other members.
-        case .askAgain(let pause) where !hasReported && now - handover.since >= .seconds(1):
+        case .retry(let pause) where !hasReported && now - handover.since >= .seconds(1):
             phase = .handingOver(handover, .report(then: pause))
-        case .askAgain(let pause): phase = .handingOver(handover, .wait(pause))
-        case .nobodyToAsk: phase = .handingOver(handover, .report(then: nil))
+        case .retry(let pause): phase = .handingOver(handover, .wait(pause))
+        case .noCandidates: phase = .handingOver(handover, .report(then: nil))
         }
     }
 
-    private mutating func serverStopped(_ checkpoint: ShutdownCheckpoint?) {
+    private mutating func handleServerStop(_ checkpoint: ShutdownCheckpoint?) {
         if case .releasing(let position, _) = phase {
             phase = .releasing(position: position, thenStopped: true)
         } else if case .publishing = phase {

@@ -6,13 +6,13 @@ import PatroniClusterModel
 /// promotions with the same ID, and members that run Patroni do not reserve IDs (``TimelineClaim``). Before a replica
 /// connects to a new upstream, its timeline must therefore be verified: either it was streamed from the member that
 /// created it, or it is compared with the leader's.
-enum ComparingFirst {
+enum UpstreamTimelineCheck {
     static let rules: [Rule] = [
         Rule(
             "not-ready-yet",
             "Our timeline is not older than the leader's: what this one is shows when it is a primary."
-        ) { now in
-            guard isNeeded(now), Rejoining.needsComparison(now), !Rejoining.isReady(now), let leader = now.leader else {
+        ) { situation in
+            guard isNeeded(situation), Rejoining.needsComparison(situation), !Rejoining.isLeaderReady(situation), let leader = situation.leader else {
                 return nil
             }
             return .settled(.waitingForLeaderToPromote(leader), again: .seconds(1))
@@ -20,15 +20,15 @@ enum ComparingFirst {
         Rule(
             "compare-first",
             "A timeline of the leader's number may be another one, which streaming would write over ours: ask before."
-        ) { now in
-            guard isNeeded(now), let leader = now.leader, Rejoining.isReady(now), Rejoining.needsComparison(now) else {
+        ) { situation in
+            guard isNeeded(situation), let leader = situation.leader, Rejoining.isLeaderReady(situation), Rejoining.needsComparison(situation) else {
                 return nil
             }
             return .act(.begin(.checkDivergence(from: .member(leader))), because: .comparing(with: .member(leader)))
         },
-        Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { now in
-            guard isNeeded(now), case .unknown(let why) = now.memory.divergence,
-                Following.target(now) == now.leader.map(FollowTarget.member)
+        Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { situation in
+            guard isNeeded(situation), case .unknown(let why) = situation.memory.divergence,
+                Following.target(situation) == situation.leader.map(FollowTarget.member)
             else { return nil }
             return .settled(.divergenceUnknown(why))
         },
@@ -36,33 +36,33 @@ enum ComparingFirst {
 
     /// Whether the upstream must stay unchanged until the data is rewound or reinitialized, so that diverged WAL is not
     /// overwritten.
-    static func holdsBack(_ now: Situation) -> Bool {
-        guard isNeeded(now) else { return false }
-        return switch now.memory.divergence {
-        case .diverged, .rewindFailed, .needsCopy: true
+    static func blocksUpstreamChange(_ situation: Situation) -> Bool {
+        guard isNeeded(situation) else { return false }
+        return switch situation.memory.divergence {
+        case .diverged, .rewindFailed, .needsReinit: true
         case .unchecked, .none, .unknown: false
         }
     }
 
     /// Whether the timelines must be compared. Timeline 1 never needs it, because no promotion created it.
-    private static func isNeeded(_ now: Situation) -> Bool {
-        guard !now.isStandbyCluster, let state = now.facts.upstream, state != .asWanted,
-            let own = now.running?.timeline, own > Timeline(1), Following.target(now) != .nobody,
-            let leader = now.cluster?.leaderMember
+    private static func isNeeded(_ situation: Situation) -> Bool {
+        guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
+            let own = situation.running?.timeline, own > Timeline(1), Following.target(situation) != .nobody,
+            let leader = situation.cluster?.leaderMember
         else { return false }
-        guard let theirs = leader.timeline, !now.hasTwinTimeline else { return true }
-        return own > theirs || own == theirs && leader.role == .primary || !isShared(own, now)
+        guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
+        return own > theirs || own == theirs && leader.role == .primary || !wasStreamedFromCreator(own, situation)
     }
 
-    private static func isShared(_ own: Timeline, _ now: Situation) -> Bool {
-        guard let streamed = now.memory.streamed, streamed.timeline == own else { return false }
-        let maker = now.cluster?.history?.rows.first { $0.timeline.next == own }?.newLeader
-        return maker == nil || maker == streamed.leader
+    private static func wasStreamedFromCreator(_ own: Timeline, _ situation: Situation) -> Bool {
+        guard let streamed = situation.memory.lastStreamed, streamed.timeline == own else { return false }
+        let creator = situation.cluster?.history?.rows.first { $0.timeline.next == own }?.newLeader
+        return creator == nil || creator == streamed.leader
     }
 
     /// Returns the upstream for a server that is about to start. A former primary has all the WAL that it needs to
     /// accept read-only connections, but a replica or a new clone might not.
-    static func firstTarget(_ target: FollowTarget, _ now: Situation) -> FollowTarget {
-        now.memory.ownTimeline != nil && now.memory.divergence != .none && !now.isStandbyCluster ? .nobody : target
+    static func initialTarget(_ target: FollowTarget, _ situation: Situation) -> FollowTarget {
+        situation.memory.ownTimeline != nil && situation.memory.divergence != .none && !situation.isStandbyCluster ? .nobody : target
     }
 }

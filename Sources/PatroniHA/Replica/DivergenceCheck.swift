@@ -51,7 +51,7 @@ package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
 /// The result of the check.
 package enum DivergenceVerdict: Sendable, Hashable {
     /// All local WAL is part of the leader's history.
-    case same
+    case notDiverged
     case diverged(because: String)
     /// Two members were promoted to timelines with the same ID. Neither pg_rewind nor a WAL sender detects the
     /// difference, so the member must be reinitialized.
@@ -62,7 +62,7 @@ package enum DivergenceVerdict: Sendable, Hashable {
 }
 
 /// A range of WAL on one timeline that should be identical on both servers.
-package struct SharedLog: Sendable, Hashable {
+package struct TimelineRange: Sendable, Hashable {
     package var timeline: Timeline
     package var begin: LSN
     package var end: LSN
@@ -75,7 +75,7 @@ package struct SharedLog: Sendable, Hashable {
 }
 
 /// The result of comparing the WAL bytes of two servers.
-package enum LogComparison: Sendable, Hashable {
+package enum WALComparison: Sendable, Hashable {
     case equal
     /// The WAL differs in the part that starts at this LSN, although the timeline ID is the same.
     case different(at: LSN)
@@ -88,7 +88,7 @@ package enum DivergenceCheck {
     /// ended, oldest first, and is required if the leader's timeline is newer (HA-237). `ownHistory` is the same for
     /// this server, or nil if the file is missing. `leaderEnd` is the leader's WAL end, queried after the local
     /// position was read.
-    package static func judge(
+    package static func evaluate(
         _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
     ) -> DivergenceVerdict {
@@ -97,8 +97,8 @@ package enum DivergenceCheck {
             return .diverged(because: "our timeline \(own) is newer than the leader's \(leaderTimeline)")
         }
         if own == leaderTimeline {
-            return fork(of: local, history: history, ownHistory: ownHistory, leaderEnd: leaderEnd)
-                .map { .forked(because: $0) } ?? .same
+            return forkEvidence(of: local, history: history, ownHistory: ownHistory, leaderEnd: leaderEnd)
+                .map { .forked(because: $0) } ?? .notDiverged
         }
         guard let history, !history.rows.isEmpty else {
             return .unknown("the leader has no history of its timeline \(leaderTimeline)")
@@ -113,7 +113,7 @@ package enum DivergenceCheck {
         switch local {
         case .standby(_, let replayed):
             return replayed > switchpoint
-                ? .diverged(because: "we replayed \(replayed), timeline \(own) ended at \(switchpoint)") : .same
+                ? .diverged(because: "we replayed \(replayed), timeline \(own) ended at \(switchpoint)") : .notDiverged
         case .formerPrimary(_, let checkpoint):
             return checkpoint >= switchpoint
                 ? .diverged(because: "our checkpoint is at \(checkpoint), timeline \(own) ended at \(switchpoint)")
@@ -124,22 +124,22 @@ package enum DivergenceCheck {
     /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none.
     /// pg_rewind would start there, so its bytes are worth comparing. The parameters are those of
     /// ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
-    package static func shared(
+    package static func lastCommonRange(
         _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
-    ) -> SharedLog? {
+    ) -> TimelineRange? {
         let end =
             switch local {
             case .standby(_, let replayed): replayed
             case .formerPrimary(_, let checkpoint): checkpoint
             }
         // If one history is missing, the other is used for both servers.
-        let ours = (ownHistory ?? history).parts(until: local.timeline, end: end)
-        let theirs = (history ?? ownHistory).parts(until: leaderTimeline, end: leaderEnd ?? end)
-        var common: SharedLog?
+        let ours = (ownHistory ?? history).ranges(until: local.timeline, end: end)
+        let theirs = (history ?? ownHistory).ranges(until: leaderTimeline, end: leaderEnd ?? end)
+        var common: TimelineRange?
         for (mine, their) in zip(ours, theirs) {
             guard mine.timeline == their.timeline, mine.begin == their.begin else { break }
-            common = SharedLog(timeline: mine.timeline, begin: mine.begin, end: min(mine.end, their.end))
+            common = TimelineRange(timeline: mine.timeline, begin: mine.begin, end: min(mine.end, their.end))
         }
         return common.flatMap { $0.begin < $0.end ? $0 : nil }
     }
@@ -147,30 +147,30 @@ package enum DivergenceCheck {
     /// Returns the ranges to compare for timelines that a stopped server has received but not replayed. They are newer
     /// than its control data, and it follows them as soon as it starts. Returns nil if they are not part of the
     /// leader's history.
-    package static func unreplayed(
+    package static func unreplayedRanges(
         after local: LocalPosition, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
         history: TimelineHistory?
-    ) -> [SharedLog]? {
-        let theirs = history.parts(until: leaderTimeline, end: LSN(.max))
-        var pieces: [SharedLog] = []
-        for mine in TimelineHistory?.some(own).parts(until: newest, end: LSN(.max))
+    ) -> [TimelineRange]? {
+        let theirs = history.ranges(until: leaderTimeline, end: LSN(.max))
+        var pieces: [TimelineRange] = []
+        for mine in TimelineHistory?.some(own).ranges(until: newest, end: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
             // The first record of a timeline contains its creation time, and no commit fits before the end of that
             // record.
-            let end = LSN(mine.begin.rawValue + firstRecord)
-            pieces.append(SharedLog(timeline: mine.timeline, begin: mine.begin, end: end))
+            let end = LSN(mine.begin.rawValue + firstRecordLength)
+            pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: end))
         }
         return pieces
     }
 
-    private static let firstRecord: UInt64 = 80
+    private static let firstRecordLength: UInt64 = 80
 
     /// Refines a verdict with the byte comparison of
     /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Timeline IDs and LSNs cannot distinguish
     /// two promotions at the same LSN. Neither can pg_rewind, which would keep WAL that the leader never had.
-    package static func judge(
-        _ verdict: DivergenceVerdict, bytes: LogComparison, of part: SharedLog
+    package static func evaluate(
+        _ verdict: DivergenceVerdict, bytes: WALComparison, of part: TimelineRange
     ) -> DivergenceVerdict {
         guard case .different(let place) = bytes else { return verdict }
         if case .forked = verdict { return verdict }
@@ -180,7 +180,7 @@ package enum DivergenceCheck {
 
     /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
     /// there is none. Members in different network partitions can assign the same ID to their promotions.
-    private static func fork(
+    private static func forkEvidence(
         of local: LocalPosition, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
         let own = local.timeline
@@ -218,20 +218,20 @@ package enum DivergenceCheck {
 
     /// Resolves ``DivergenceVerdict/dependsOnCheckpointEnd(switchpoint:)``. An unreadable checkpoint end is treated as
     /// diverged, because wrongly following the leader corrupts the replica, whereas an unnecessary rewind is cheap.
-    package static func judge(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
+    package static func evaluate(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
         guard let checkpointEnd else { return .diverged(because: "the end of our last checkpoint can't be read") }
         return checkpointEnd == switchpoint
-            ? .same : .diverged(because: "our WAL ends at \(checkpointEnd), the leader left it at \(switchpoint)")
+            ? .notDiverged : .diverged(because: "our WAL ends at \(checkpointEnd), the leader left it at \(switchpoint)")
     }
 }
 
 extension TimelineHistory? {
     /// Returns the complete WAL of a server on `timeline`, as one range per timeline.
-    fileprivate func parts(until timeline: Timeline, end: LSN) -> [SharedLog] {
-        var parts: [SharedLog] = []
+    fileprivate func ranges(until timeline: Timeline, end: LSN) -> [TimelineRange] {
+        var parts: [TimelineRange] = []
         for row in self?.rows ?? [] where row.timeline < timeline {
-            parts.append(SharedLog(timeline: row.timeline, begin: parts.last?.end ?? .zero, end: row.switchpoint))
+            parts.append(TimelineRange(timeline: row.timeline, begin: parts.last?.end ?? .zero, end: row.switchpoint))
         }
-        return parts + [SharedLog(timeline: timeline, begin: parts.last?.end ?? .zero, end: end)]
+        return parts + [TimelineRange(timeline: timeline, begin: parts.last?.end ?? .zero, end: end)]
     }
 }

@@ -8,7 +8,7 @@ extension Situation {
     ///
     /// False once this agent has seen another leader: the cluster has then continued without the restore.
     var isRestoredToEarlierPoint: Bool {
-        guard let row = observation.ownBeginning, let timeline, timeline > cluster?.timeline ?? Timeline(1),
+        guard let row = observation.timelineOrigin, let timeline, timeline > cluster?.timeline ?? Timeline(1),
             observation.lastClusterWithLeader?.leader?.name ?? me == me
         else { return false }
         // PostgreSQL writes these reasons untranslated. A plain promotion has "no recovery target specified".

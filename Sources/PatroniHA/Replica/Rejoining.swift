@@ -10,53 +10,53 @@ enum Rejoining {
     /// The rules for a stopped server.
     static let whileStopped = [
         notReady, compare, rewindCheckpoint, rewindLater, rewind, pausedDiverged, cloneAfterFailedRewind, cloneDiverged,
-        needsCopy, start,
+        needsReinit, start,
     ]
     /// The rules for a running replica that is not streaming. They do not apply in maintenance mode.
     static let whileRunning = [
-        compare, rewindCheckpoint, rewindLater, rewind, cloneAfterFailedRewind, cloneDiverged, needsCopy,
+        compare, rewindCheckpoint, rewindLater, rewind, cloneAfterFailedRewind, cloneDiverged, needsReinit,
     ].map(Following.whenNotPaused)
     /// The rules for a standby leader. The rewind job itself checks the remote primary's checkpoint.
-    static let whileLeadingStandbys = [compare, rewindLater, rewind].map(Following.whenNotPaused)
+    static let whileStandbyLeader = [compare, rewindLater, rewind].map(Following.whenNotPaused)
 
     private static let notReady = Rule(
         "not-ready", "A leader that is still promoting can't be compared with; it takes a moment (HA-236)."
     ) {
-        now in
-        guard let leader = leaderToCompare(now)?.member, !isReady(now),
-            now.isWithin(now.settings.loopWait, of: now.memory.stoppedSince)
+        situation in
+        guard let leader = leaderToCompare(situation)?.member, !isLeaderReady(situation),
+            situation.isWithin(situation.settings.loopWait, of: situation.memory.stoppedSince)
         else { return nil }
         return .settled(.waitingForLeaderToPromote(leader), again: .milliseconds(200))
     }
 
     private static let compare = Rule(
         "compare", "Before following a leader, know whether we hold more than the leader (HA-234)."
-    ) { now in
-        guard let leader = leaderToCompare(now), isReady(now), needsComparison(now) else { return nil }
+    ) { situation in
+        guard let leader = leaderToCompare(situation), isLeaderReady(situation), needsComparison(situation) else { return nil }
         return .act(.begin(.checkDivergence(from: leader)), because: .comparing(with: leader))
     }
 
     private static let rewindCheckpoint = Rule(
         "rewind-checkpoint",
         "pg_rewind reads the leader's timeline from its checkpoint, which must come first (HA-239)."
-    ) { now in
-        guard now.memory.divergence == .diverged, canRewind(now), !now.isStandbyCluster,
-            let leader = now.cluster?.leaderMember, leader.awaitsCheckpoint
+    ) { situation in
+        guard situation.memory.divergence == .diverged, canRewind(situation), !situation.isStandbyCluster,
+            let leader = situation.cluster?.leaderMember, leader.awaitsCheckpoint
         else { return nil }
         return .settled(.waitingForCheckpoint(leader.name), again: .milliseconds(500))
     }
 
     private static let rewindLater = Rule(
         "rewind-later", "The last attempt could not begin or was called off: not again at once (HA-246)."
-    ) { now in
-        guard now.memory.divergence == .diverged, canRewind(now), let leader = leaderToCompare(now),
-            now.isWithin(now.settings.loopWait, of: now.memory.rewindPostponedAt)
+    ) { situation in
+        guard situation.memory.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation),
+            situation.isWithin(situation.settings.loopWait, of: situation.memory.rewindPostponedAt)
         else { return nil }
         return .settled(.rewindPostponed(leader), again: .seconds(1))
     }
 
-    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") { now in
-        guard now.memory.divergence == .diverged, canRewind(now), let leader = leaderToCompare(now) else {
+    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") { situation in
+        guard situation.memory.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation) else {
             return nil
         }
         return .act(.begin(.rewind(from: leader)), because: .rewinding(leader))
@@ -65,8 +65,8 @@ enum Rejoining {
     private static let pausedDiverged = Rule(
         "paused-diverged",
         "In maintenance mode nothing is thrown away: what a switchover has left diverged waits for its end (HA-167)."
-    ) { now in
-        guard now.isPaused, now.server == .stopped, leaderToCompare(now) != nil, needsCloning(now) else {
+    ) { situation in
+        guard situation.isPaused, situation.server == .stopped, leaderToCompare(situation) != nil, needsCloning(situation) else {
             return nil
         }
         return .settled(.notRunningWhilePaused)
@@ -75,89 +75,89 @@ enum Rejoining {
     private static let cloneAfterFailedRewind = Rule(
         "clone-after-failed-rewind", "The operator allows throwing the data away when a rewind fails (HA-245)."
     ) {
-        now in
-        guard case .rewindFailed = now.memory.divergence, leaderToCompare(now) != nil,
-            now.settings.removeDataDirectoryOnRewindFailure || now.settings.removeDataDirectoryOnDivergedTimelines
+        situation in
+        guard case .rewindFailed = situation.memory.divergence, leaderToCompare(situation) != nil,
+            situation.settings.removeDataDirectoryOnRewindFailure || situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
-        return .act(.begin(.reinitialize(from: source(now))), because: .reinitializingDiverged)
+        return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
     }
 
     private static let cloneDiverged = Rule(
         "clone-diverged", "Nothing to rewind with, but the operator allows throwing the data away (HA-247)."
     ) {
-        now in
-        guard now.memory.divergence == .diverged && !canRewind(now) || isForked(now) != nil,
-            leaderToCompare(now) != nil, now.leader != nil, now.settings.removeDataDirectoryOnDivergedTimelines
+        situation in
+        guard situation.memory.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
+            leaderToCompare(situation) != nil, situation.leader != nil, situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
-        return .act(.begin(.reinitialize(from: source(now))), because: .reinitializingDiverged)
+        return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
     }
 
-    private static let needsCopy = Rule(
+    private static let needsReinit = Rule(
         "needs-copy",
         "Two timelines of the same number must never mix: neither started nor rewound, the operator must decide."
-    ) { now in
-        guard let why = isForked(now), leaderToCompare(now) != nil else { return nil }
-        return .settled(.needsCopy(why))
+    ) { situation in
+        guard let why = timelineConflict(situation), leaderToCompare(situation) != nil else { return nil }
+        return .settled(.needsReinit(why))
     }
 
-    private static let start = Rule("start", "Everything else is sorted out by streaming.") { now in
-        guard now.server == .stopped, now.leader != nil, !now.holdsLeaderKey else { return nil }
-        let target = ComparingFirst.firstTarget(Following.target(now), now)
+    private static let start = Rule("start", "Everything else is sorted out by streaming.") { situation in
+        guard situation.server == .stopped, situation.leader != nil, !situation.holdsLeaderLock else { return nil }
+        let target = UpstreamTimelineCheck.initialTarget(Following.target(situation), situation)
         return .act(.begin(.start(.standby(target))), because: .startingAsSecondary)
     }
 
     /// Returns the server to compare timelines with, or nil if no other member is the leader. In a standby cluster, all
     /// members including the leader compare with the remote primary (HA-229).
-    private static func leaderToCompare(_ now: Situation) -> HistorySource? {
-        if let remote = now.settings.standbyCluster { return remote.hasServer ? .remote : nil }
-        guard let leader = now.leader, leader != now.me else { return nil }
+    private static func leaderToCompare(_ situation: Situation) -> HistorySource? {
+        if let remote = situation.settings.standbyCluster { return remote.hasServer ? .remote : nil }
+        guard let leader = situation.leader, leader != situation.me else { return nil }
         return .member(leader)
     }
 
     /// Returns the clone source for a reinitialization.
-    private static func source(_ now: Situation) -> CloneSource {
-        guard let leader = now.leader, leader != now.me else { return .remote }
-        return EmptyDataDirectory.cloneSource(now, leader: leader)
+    private static func source(_ situation: Situation) -> CloneSource {
+        guard let leader = situation.leader, leader != situation.me else { return .remote }
+        return EmptyDataDirectory.cloneSource(situation, leader: leader)
     }
 
     /// Whether to compare timelines now. An inconclusive comparison is repeated after a delay. A replica that is still
     /// not streaming after `ttl` is compared again, because the leader might have changed state since.
-    static func needsComparison(_ now: Situation) -> Bool {
-        switch now.memory.divergence {
+    static func needsComparison(_ situation: Situation) -> Bool {
+        switch situation.memory.divergence {
         case .unchecked: true
-        case .unknown: !now.isWithin(patience(now), of: now.memory.comparedAt)
+        case .unknown: !situation.isWithin(retryDelay(situation), of: situation.memory.comparedAt)
         // A later leader might have the same history as this member.
-        case .needsCopy: !now.isWithin(now.settings.ttl, of: now.memory.comparedAt)
-        case .none: Following.shouldStream(now) && !now.isWithin(now.settings.ttl, of: now.memory.comparedAt)
+        case .needsReinit: !situation.isWithin(situation.settings.ttl, of: situation.memory.comparedAt)
+        case .none: Following.shouldStream(situation) && !situation.isWithin(situation.settings.ttl, of: situation.memory.comparedAt)
         case .diverged, .rewindFailed: false
         }
     }
 
     /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,
     /// because the remote primary can be unreachable for long and waiting costs nothing.
-    private static func patience(_ now: Situation) -> Duration {
-        now.isStandbyCluster && now.running != nil ? now.settings.ttl : now.settings.loopWait
+    private static func retryDelay(_ situation: Situation) -> Duration {
+        situation.isStandbyCluster && situation.running != nil ? situation.settings.ttl : situation.settings.loopWait
     }
 
     /// Whether the leader reports that it is a running primary. The remote primary of a standby cluster has no member
     /// key, so it is always tried.
-    static func isReady(_ now: Situation) -> Bool {
-        if now.isStandbyCluster { return true }
-        guard let leader = now.cluster?.leaderMember else { return false }
+    static func isLeaderReady(_ situation: Situation) -> Bool {
+        if situation.isStandbyCluster { return true }
+        guard let leader = situation.cluster?.leaderMember else { return false }
         return leader.role == .primary && leader.connectionURL != nil
     }
 
     /// Whether only a reinitialization can return this member to the leader's history.
-    private static func needsCloning(_ now: Situation) -> Bool {
-        if case .rewindFailed = now.memory.divergence { return true }
-        return now.memory.divergence == .diverged && !canRewind(now) || isForked(now) != nil
+    private static func needsCloning(_ situation: Situation) -> Bool {
+        if case .rewindFailed = situation.memory.divergence { return true }
+        return situation.memory.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil
     }
 
-    private static func isForked(_ now: Situation) -> String? {
-        if case .needsCopy(let why) = now.memory.divergence { why } else { nil }
+    private static func timelineConflict(_ situation: Situation) -> String? {
+        if case .needsReinit(let why) = situation.memory.divergence { why } else { nil }
     }
 
-    private static func canRewind(_ now: Situation) -> Bool {
-        now.settings.usePgRewind && now.control?.allowsRewind == true
+    private static func canRewind(_ situation: Situation) -> Bool {
+        situation.settings.usePgRewind && situation.control?.allowsRewind == true
     }
 }

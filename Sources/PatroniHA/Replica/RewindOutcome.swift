@@ -5,7 +5,7 @@ package enum RewindOutcome: Sendable, Hashable {
     case rewound
     /// The rewind was not attempted, because the leader is currently unavailable or this server's settings are wrong.
     /// It can be retried later.
-    case notNow(String)
+    case postponed(String)
     /// The rewind failed. `isFinal` is true if the leader is healthy or the control data rules out another attempt
     /// (HA-245, HA-246). Otherwise the leader became unreachable during the rewind, and a retry might succeed.
     case failed(String, isFinal: Bool)

@@ -5,20 +5,20 @@ import PatroniSupport
 
 /// The leader is considered unreachable only if both its agent and its PostgreSQL stop responding. A dead agent with a
 /// running PostgreSQL is no reason for a failover, and such an agent could not suspend writes either.
-package struct LeaderSilence: Sendable, Hashable {
-    private enum Server: Sendable, Hashable {
-        case unasked
-        case silent(at: Moment)
+package struct LeaderFailureDetector: Sendable, Hashable {
+    private enum ProbeResult: Sendable, Hashable {
+        case notProbed
+        case unreachable(at: Moment)
         /// This result stands until the next heartbeat, unless the leader's fencer is about to terminate the server.
         case alive(askAgain: Moment?)
     }
 
     package private(set) var leader: MemberName?
-    private var heardAt = Moment(nanoseconds: 0)
+    private var lastHeartbeatAt = Moment(nanoseconds: 0)
     /// The stamp of the list that the leader's last heartbeat carried.
-    private var carried: KeyVersion?
-    private var server = Server.unasked
-    private var patience = Heartbeat.promise
+    private var lastHeartbeatStamp: KeyVersion?
+    private var probeResult = ProbeResult.notProbed
+    private var silenceTimeout = Heartbeat.promiseDuration
     /// Whether the leader's fencer terminates PostgreSQL when the promises expire, so that the server is down by then
     /// even if only the agent died.
     private var isFenced = false
@@ -27,58 +27,58 @@ package struct LeaderSilence: Sendable, Hashable {
 
     package init() {}
 
-    package mutating func hear(
-        _ leader: MemberName, on stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
+    package mutating func recordHeartbeat(
+        from leader: MemberName, on stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
     ) {
         let end = now + settings.heartbeatPromise
         promisedUntil = leader == self.leader ? max(promisedUntil, end) : end
-        (self.leader, heardAt, carried, server) = (leader, now, stamp, .unasked)
-        (patience, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
+        (self.leader, lastHeartbeatAt, lastHeartbeatStamp, probeResult) = (leader, now, stamp, .notProbed)
+        (silenceTimeout, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
     }
 
     /// Records whether the leader's PostgreSQL responded to a probe.
-    package mutating func learn(isServerAlive: Bool, at now: Moment) {
-        guard now - heardAt >= Heartbeat.promise / 2, server != .alive(askAgain: nil) else { return }
-        let awaitsFencer = isFenced && now - heardAt < patience + Heartbeat.promise
-        server = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .silent(at: now)
+    package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
+        guard now - lastHeartbeatAt >= Heartbeat.promiseDuration / 2, probeResult != .alive(askAgain: nil) else { return }
+        let awaitsFencer = isFenced && now - lastHeartbeatAt < silenceTimeout + Heartbeat.promiseDuration
+        probeResult = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
 
     /// When the leader's PostgreSQL should be probed next, or nil if no probe is needed.
-    package var nextQuestion: Moment? {
+    package var nextProbe: Moment? {
         guard leader != nil else { return nil }
-        return switch server {
-        case .unasked: heardAt + Heartbeat.promise / 2
+        return switch probeResult {
+        case .notProbed: lastHeartbeatAt + Heartbeat.promiseDuration / 2
         // PostgreSQL might come back without its agent.
-        case .silent(let at): at + Heartbeat.promise / 2
+        case .unreachable(let at): at + Heartbeat.promiseDuration / 2
         case .alive(let again): again
         }
     }
 
     /// Returns the leader if its agent or at least its PostgreSQL is reachable.
-    package func heard(at now: Moment) -> MemberName? {
-        if case .alive = server { leader } else { now - heardAt < patience ? leader : nil }
+    package func reachableLeader(at now: Moment) -> MemberName? {
+        if case .alive = probeResult { leader } else { now - lastHeartbeatAt < silenceTimeout ? leader : nil }
     }
 
     /// Returns the leader if neither its agent nor its PostgreSQL is reachable.
-    package func missed(at now: Moment) -> MemberName? {
-        guard case .silent = server, now - heardAt >= patience else { return nil }
+    package func unreachableLeader(at now: Moment) -> MemberName? {
+        guard case .unreachable = probeResult, now - lastHeartbeatAt >= silenceTimeout else { return nil }
         return leader
     }
 
     /// Whether the other standbys have also had time to detect the failure. They received the same last heartbeat and
     /// use the same timeout.
-    package func isMissedByAll(at now: Moment) -> Bool {
-        missed(at: now) != nil && now - heardAt >= patience + .milliseconds(200)
+    package func isUnreachableForAll(at now: Moment) -> Bool {
+        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= silenceTimeout + .milliseconds(200)
     }
 
     /// Whether this member can seal on `list`. A leader relies on promises only once its heartbeats carry the list's
     /// current version. If the list has changed since the last heartbeat, the leader was alive until then and might no
     /// longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        missed(at: now) != nil && now - heardAt >= list.silence && now >= promisedUntil && carried != nil
-            && list.stamp == carried
+        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil && lastHeartbeatStamp != nil
+            && list.stamp == lastHeartbeatStamp
     }
 
     /// The next time at which the result of ``unreachableLeader(at:)`` can change without a new event.
-    package var nextChange: Moment? { leader.map { _ in heardAt + patience } }
+    package var nextChange: Moment? { leader.map { _ in lastHeartbeatAt + silenceTimeout } }
 }

@@ -19,7 +19,7 @@ package struct Seal: Sendable, Hashable, Codable {
     }
 
     /// Whether the seal still applies. No member can take over on a version that has been replaced.
-    package func binds(_ cluster: Cluster) -> Bool {
+    package func applies(to cluster: Cluster) -> Bool {
         cluster.sync.version == version || cluster.successors.stamp == version
     }
 
@@ -44,23 +44,23 @@ package struct Seal: Sendable, Hashable, Codable {
 /// The current sealing state, as input for the rules.
 package struct SealingView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
-    package var missed: MemberName?
+    package var unreachableLeader: MemberName?
     /// The leader has been unreachable long enough for all standbys that cannot reach it to have reported that.
-    package var isMissedByAll = false
+    package var isUnreachableForAll = false
     /// The list has not changed since the leader's last heartbeat, so this member can seal.
     package var maySeal = false
     package var seal: Seal?
     /// This member no longer receives WAL, and its seal is persisted.
     package var isSealed = false
     /// On the leader, whether at least one member still receives its heartbeats.
-    package var isHeard = true
+    package var isReachableByAnyMember = true
     /// On a primary, whether the standbys sealed against it and another member has become the leader.
     package var isReplaced = false
     /// On a primary, the member that has replaced it in the `successors` key that its heartbeats referred to.
     package var successor: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case missed, isMissedByAll, maySeal, seal, isSealed, isHeard, isReplaced, successor
+        case unreachableLeader = "missed", isUnreachableForAll = "isMissedByAll", maySeal, seal, isSealed, isReachableByAnyMember = "isHeard", isReplaced, successor
     }
 
     package init() {}

@@ -19,52 +19,52 @@ import PatroniSupport
 enum SealedFailover {
     static let table = RuleTable(
         "sealed-failover", "Another member leads, and the standbys that may take over from it hear nothing more of it.",
-        when: applies, outcome + sealing + mayLead + withoutSync + withSync)
+        when: applies, outcome + sealing + eligibility + asynchronousRules + synchronousRules)
 
-    private static func applies(_ now: Situation) -> Bool {
-        guard let cluster = now.cluster, let leader = now.leader, !now.holdsLeaderKey || now.facts.acquisition != nil,
-            now.job == nil, now.running?.standby != nil
+    private static func applies(_ situation: Situation) -> Bool {
+        guard let cluster = situation.cluster, let leader = situation.leader, !situation.holdsLeaderLock || situation.facts.acquisition != nil,
+            situation.job == nil, situation.running?.standby != nil
         else { return false }
         // A restored list can name replicas that lack acknowledged commits.
-        guard now.observation.rollback == nil else { return false }
-        if now.isSealed || now.did(.takeOver) { return true }
-        guard now.observation.sealing.missed == leader else { return false }
-        if now.settings.takeoverKey == .successors {
-            return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(now.me)
-                && cluster.sealingObstacle(now.settings) == nil
+        guard situation.observation.rollback == nil else { return false }
+        if situation.isSealed || situation.hasPerformed(.takeOver) { return true }
+        guard situation.observation.sealing.unreachableLeader == leader else { return false }
+        if situation.settings.takeoverKey == .successors {
+            return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(situation.me)
+                && cluster.sealingObstacle(situation.settings) == nil
         }
-        return leadsInSync(now) || successor(now) != nil || cluster.sealingObstacle(now.settings) == nil
+        return isLeaderInSyncKey(situation) || successor(situation) != nil || cluster.sealingObstacle(situation.settings) == nil
     }
 
-    private static func leadsInSync(_ now: Situation) -> Bool {
-        now.settings.isSynchronous && now.settings.allowsSealedFailover && !now.isPaused
-            && now.cluster?.sync.leader?.matches(now.me) == true
+    private static func isLeaderInSyncKey(_ situation: Situation) -> Bool {
+        situation.settings.isSynchronous && situation.settings.allowsSealedFailover && !situation.isPaused
+            && situation.cluster?.sync.leader?.matches(situation.me) == true
     }
 
     /// Returns the member that has replaced the unreachable leader in `/sync` while the old leader still holds the
     /// leader lock.
-    private static func successor(_ now: Situation) -> MemberName? {
-        guard now.settings.isSynchronous, now.settings.allowsSealedFailover, !now.isPaused, let leader = now.leader,
-            let successor = now.cluster?.sync.leader, !successor.matches(leader), !successor.matches(now.me)
+    private static func successor(_ situation: Situation) -> MemberName? {
+        guard situation.settings.isSynchronous, situation.settings.allowsSealedFailover, !situation.isPaused, let leader = situation.leader,
+            let successor = situation.cluster?.sync.leader, !successor.matches(leader), !successor.matches(situation.me)
         else { return nil }
         return successor
     }
 
     /// Rules for the result of the takeover request.
     private static let outcome: [Rule] = [
-        Rule("won", "The list and the leader key are ours: become what they say.") { now in
-            now.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
+        Rule("won", "The list and the leader key are ours: become what they say.") { situation in
+            situation.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
         },
-        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { now in
-            guard case .unknown(let failure)? = now.facts.acquisition else { return nil }
+        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
+            guard case .unknown(let failure)? = situation.facts.acquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
-        Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { now in
-            now.facts.acquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
+        Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { situation in
+            situation.facts.acquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
         },
         Rule("half-taken", "/sync names us already; this store changes the leader key after it, and that is to come.") {
-            now in
-            leadsInSync(now) ? .act(.takeOver, because: .leadsInSync) : nil
+            situation in
+            isLeaderInSyncKey(situation) ? .act(.takeOver, because: .alreadyLeaderInSyncKey) : nil
         },
     ]
 
@@ -73,135 +73,135 @@ enum SealedFailover {
             "replaced-by-another",
             "This store changes the leader key after /sync. A standby that asked the old leader meanwhile would wait for a dead machine, and"
                 + " the new one's commits with it."
-        ) { now in
-            successor(now).map { .settled(.leavesTakeover(to: $0), again: .milliseconds(100)) }
+        ) { situation in
+            successor(situation).map { .settled(.yieldingTakeover(to: $0), again: .milliseconds(100)) }
         },
         Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
-            now in
-            guard !now.isSealed, !now.observation.sealing.maySeal, let leader = now.leader else { return nil }
-            return .settled(.leaderMissed(leader), again: .milliseconds(200))
+            situation in
+            guard !situation.isSealed, !situation.observation.sealing.maySeal, let leader = situation.leader else { return nil }
+            return .settled(.leaderUnreachable(leader), again: .milliseconds(200))
         },
         Rule(
             "wait-for-the-others",
             "They have heard the same last heartbeat, and say in a moment that they miss the next."
         ) {
-            now in
-            guard !now.isSealed, !now.observation.sealing.isMissedByAll, !membersThatMayHear(now).isEmpty,
-                let leader = now.leader
+            situation in
+            guard !situation.isSealed, !situation.observation.sealing.isUnreachableForAll, !membersPossiblyReachingLeader(situation).isEmpty,
+                let leader = situation.leader
             else { return nil }
-            return .settled(.leaderMissed(leader), again: .milliseconds(100))
+            return .settled(.leaderUnreachable(leader), again: .milliseconds(100))
         },
-        Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { now in
-            let doubtful = membersThatMayHear(now)
-            guard !now.isSealed, !doubtful.isEmpty, now.facts.hearing == nil, let leader = now.leader else {
+        Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { situation in
+            let unconfirmed = membersPossiblyReachingLeader(situation)
+            guard !situation.isSealed, !unconfirmed.isEmpty, situation.facts.membersReachingLeader == nil, let leader = situation.leader else {
                 return nil
             }
-            return .ask(.whoHears(leader, doubtful))
+            return .ask(.leaderReachability(leader, unconfirmed))
         },
-        Rule("heard-by-another", "The leader lives, and it is our way to it that is broken.") { now in
-            guard !now.isSealed, let leader = now.leader, let other = now.facts.hearing?.first else { return nil }
-            return .settled(.leaderHeard(leader, by: other), again: .milliseconds(500))
+        Rule("heard-by-another", "The leader lives, and it is our way to it that is broken.") { situation in
+            guard !situation.isSealed, let leader = situation.leader, let other = situation.facts.membersReachingLeader?.first else { return nil }
+            return .settled(.leaderReachable(leader, by: other), again: .milliseconds(500))
         },
-        Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { now in
-            guard let leader = now.leader, now.takeoverList?.hasStandby(now.me) == false else { return nil }
-            return .settled(.leaderMissed(leader), again: .milliseconds(500))
+        Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { situation in
+            guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else { return nil }
+            return .settled(.leaderUnreachable(leader), again: .milliseconds(500))
         },
-        Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { now in
-            guard !now.isSealed, let leader = now.leader, let stamp = now.takeoverList?.stamp else { return nil }
+        Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
+            guard !situation.isSealed, let leader = situation.leader, let stamp = situation.takeoverList?.stamp else { return nil }
             let seal = Seal(leader: leader, version: stamp)
             // The next observation shows the final LSN.
-            return now.did(.seal(seal))
+            return situation.hasPerformed(.seal(seal))
                 ? .settled(.sealed(against: leader), again: .zero)
                 : .act(.seal(seal), because: .sealed(against: leader))
         },
     ]
 
-    private static let mayLead: [Rule] = [
-        Rule("maintenance", "It has begun since we sealed: from now on no standby takes over by itself.") { now in
-            guard now.isPaused, let leader = now.leader else { return nil }
-            return .settled(.leaderMissed(leader), again: .seconds(1))
+    private static let eligibility: [Rule] = [
+        Rule("maintenance", "It has begun since we sealed: from now on no standby takes over by itself.") { situation in
+            guard situation.isPaused, let leader = situation.leader else { return nil }
+            return .settled(.leaderUnreachable(leader), again: .seconds(1))
         },
-        Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { now in
-            guard let quorum = now.takeoverList?.quorum else { return nil }
-            let count = sealed(now).count + 1
+        Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { situation in
+            guard let quorum = situation.takeoverList?.quorum else { return nil }
+            let count = sealedStandbys(situation).count + 1
             return count > quorum ? nil : .settled(.tooFewSeals(count, needed: quorum + 1), again: .milliseconds(200))
         },
-        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { now in
-            now.mayLead ? nil : .settled(.notAllowedToLead, again: .seconds(1))
+        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
+            situation.isEligibleForPromotion ? nil : .settled(.notAllowedToLead, again: .seconds(1))
         },
-        Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091).") { now in
-            now.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
+        Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091).") { situation in
+            situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { now in
-            guard let until = now.memory.noRaceUntil, now.observation.now < until else { return nil }
-            return .settled(.backingOff, again: min(.seconds(1), until - now.observation.now))
+        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
+            guard let until = situation.memory.raceBackoffUntil, situation.observation.now < until else { return nil }
+            return .settled(.backingOff, again: min(.seconds(1), until - situation.observation.now))
         },
-        Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { now in
-            guard let (own, recorded) = LeaderRace.older(now) else { return nil }
+        Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
+            guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
     ]
 
     /// Rules for asynchronous replication, where the most advanced reachable replica takes over.
-    private static let withoutSync: [Rule] = [
+    private static let asynchronousRules: [Rule] = [
         Rule(
             "too-far-behind", "More than maximum_lag_on_failover is missing: losing that much is the operator's choice."
         ) {
-            now in
-            let lag = now.position.lag(behind: now.cluster?.status.position ?? .zero)
-            guard now.takeoverList?.key == .successors, lag > now.settings.maximumLagOnFailover else { return nil }
+            situation in
+            let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
+            guard situation.takeoverList?.key == .successors, lag > situation.settings.maximumLagOnFailover else { return nil }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
         },
         Rule("compare-with-the-others", "As in an election: no other member is a primary, ahead, or preferred.") {
-            now in
-            guard now.takeoverList?.key == .successors else { return nil }
-            return RaceComparison.withPeers.lazy.compactMap { $0.decide(now) }.first
+            situation in
+            guard situation.takeoverList?.key == .successors else { return nil }
+            return RaceComparison.peerRules.lazy.compactMap { $0.decide(situation) }.first
         },
-        Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { now in
-            now.takeoverList?.key == .successors ? .act(.takeOver, because: .mostAdvancedSuccessor) : nil
+        Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { situation in
+            situation.takeoverList?.key == .successors ? .act(.takeOver, because: .mostAdvancedSuccessor) : nil
         },
     ]
 
-    private static let withSync: [Rule] = [
+    private static let synchronousRules: [Rule] = [
         Rule(
             "another-is-ahead", "Of the standbys that have sealed the most advanced one takes over, and of equals one."
         ) {
-            now in
-            sealed(now).first { isBefore($0, now) }
-                .map { .settled(.leavesTakeover(to: $0.name), again: .milliseconds(200)) }
+            situation in
+            sealedStandbys(situation).first { isBetterCandidate($0, situation) }
+                .map { .settled(.yieldingTakeover(to: $0.name), again: .milliseconds(200)) }
         },
-        Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { now in
-            guard let sync = now.cluster?.sync else { return nil }
-            let members = (sealed(now).map(\.name) + [now.me]).sorted()
+        Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { situation in
+            guard let sync = situation.cluster?.sync else { return nil }
+            let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
             return .act(.takeOver, because: .enoughSeals(members, needed: sync.quorum + 1))
         },
     ]
 
     /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.
-    private static func membersThatMayHear(_ now: Situation) -> [MemberName] {
-        guard let cluster = now.cluster, let leader = now.leader else { return [] }
+    private static func membersPossiblyReachingLeader(_ situation: Situation) -> [MemberName] {
+        guard let cluster = situation.cluster, let leader = situation.leader else { return [] }
         return cluster.members.filter { member in
-            member.name != now.me && member.name != leader && member.sealing?.missed != leader
+            member.name != situation.me && member.name != leader && member.sealing?.unreachableLeader != leader
         }.map(\.name)
     }
 
     /// Returns the other standbys that have sealed on the same version.
-    private static func sealed(_ now: Situation) -> [Member] {
-        guard let cluster = now.cluster, let version = cluster.sync.version else { return [] }
+    private static func sealedStandbys(_ situation: Situation) -> [Member] {
+        guard let cluster = situation.cluster, let version = cluster.sync.version else { return [] }
         return cluster.members.filter { member in
-            member.name != now.me && member.hasSealed(on: version) && cluster.sync.hasStandby(member.name)
+            member.name != situation.me && member.hasSealed(on: version) && cluster.sync.hasStandby(member.name)
         }
     }
 
     /// Whether the other member is a better candidate than this one.
-    private static func isBefore(_ other: Member, _ now: Situation) -> Bool {
-        let (theirs, own) = (other.timeline ?? Timeline(1), now.timeline ?? Timeline(1))
+    private static func isBetterCandidate(_ other: Member, _ situation: Situation) -> Bool {
+        let (theirs, own) = (other.timeline ?? Timeline(1), situation.timeline ?? Timeline(1))
         if theirs != own { return theirs > own }
         let position = other.position ?? .zero
-        if position != now.position { return position > now.position }
-        guard other.mayLead else { return false }
-        let (priority, ours) = (other.tags.failoverPriority, now.observation.tags.failoverPriority)
-        return priority == ours ? other.name < now.me : priority > ours
+        if position != situation.position { return position > situation.position }
+        guard other.isEligibleForPromotion else { return false }
+        let (priority, ours) = (other.tags.failoverPriority, situation.observation.tags.failoverPriority)
+        return priority == ours ? other.name < situation.me : priority > ours
     }
 }
 
@@ -209,9 +209,9 @@ extension Situation {
     var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
 
     /// Whether this member has sealed against `leader`. If the DCS is unreachable, the seal is assumed to still apply.
-    func hasPromisedToLeave(_ leader: MemberName) -> Bool {
+    func hasSealed(against leader: MemberName) -> Bool {
         guard let seal = observation.sealing.seal, seal.leader == leader else { return false }
-        return cluster.map(seal.binds) ?? true
+        return cluster.map(seal.applies) ?? true
     }
 
     /// Whether this member has sealed against the leader on the current version of the active takeover list.

@@ -4,37 +4,37 @@ import PatroniClusterModel
 
 /// A reason why sealed failover is not possible, as returned by ``Cluster/sealingObstacle(_:)``.
 package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
-    case switchedOff
+    case disabled
     case paused
     case asynchronous
     case standbyCluster
     /// `/sync` lists no standby that could take over.
-    case nobodySynchronous
+    case noSynchronousStandby
     /// `successors` lists no standby that could take over.
     case noSuccessor
     /// With asynchronous replication, only the fencer prevents split-brain if the primary's agent dies.
     case leaderWithoutFencer
     /// These members run Patroni, an older version of patroni-swift, or PostgreSQL before 13.
-    case members([MemberName])
+    case unsupportedMembers([MemberName])
     /// These synchronous standbys do not accept the leader's heartbeats, and the others are too few.
     case heartbeatsFail([MemberName])
 
     /// Whether the obstacle is an empty takeover list. The leader still sends heartbeats then, because a standby must
     /// respond to them before it is listed.
-    package var isEmptyList: Bool { [.nobodySynchronous, .noSuccessor, .leaderWithoutFencer].contains(self) }
+    package var isEmptyList: Bool { [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self) }
 
     package var description: String {
         switch self {
-        case .switchedOff: "sealed_failover is off"
+        case .disabled: "sealed_failover is off"
         case .paused: "maintenance mode is on"
         case .asynchronous: "synchronous_mode is off"
         case .standbyCluster: "this is a standby cluster"
-        case .nobodySynchronous: "no standby is synchronous at the moment"
+        case .noSynchronousStandby: "no standby is synchronous at the moment"
         case .noSuccessor: "no standby that may lead answers the leader's heartbeats at the moment"
         case .leaderWithoutFencer: "the leader has no fencer"
         case .heartbeatsFail(let names):
             "the leader's heartbeats are refused by, or do not reach, \(names.map(\.text).joined(separator: ", ")) (see the leader's log)"
-        case .members(let names):
+        case .unsupportedMembers(let names):
             "\(names.map(\.text).joined(separator: ", ")) can't take part (another program, an older version, or PostgreSQL before 13)"
         }
     }
@@ -46,14 +46,14 @@ extension Cluster {
     /// unreachable.
     package func successor(of name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
-        return members.contains { $0.name.matches(leader) && $0.sealing?.missed == name } ? leader : nil
+        return members.contains { $0.name.matches(leader) && $0.sealing?.unreachableLeader == name } ? leader : nil
     }
 
     /// Returns the obstacle for reports and forecasts. The rules must not use it, because failing heartbeats are
     /// exactly the situation in which an unreachable leader steps down.
     package func reportedSealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
         if let obstacle = sealingObstacle(settings) { return obstacle }
-        guard settings.isSynchronous, let unanswered = leaderMember?.sealing?.unanswered else { return nil }
+        guard settings.isSynchronous, let unanswered = leaderMember?.sealing?.unresponsiveMembers else { return nil }
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
         // A takeover needs quorum + 1 seals, and the leader allows sealing only while all but `quorum` standbys respond.
         let needed = max(sync.quorum + 1, sync.standbys.count - sync.quorum)
@@ -62,12 +62,12 @@ extension Cluster {
 
     package func sealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
         if settings.isStandbyCluster { return .standbyCluster }
-        if settings.synchronousMode == .off, !settings.sealsAlways { return .asynchronous }
-        if !settings.allowsSealedFailover { return .switchedOff }
+        if settings.synchronousMode == .off, !settings.allowsAsyncSealedFailover { return .asynchronous }
+        if !settings.allowsSealedFailover { return .disabled }
         if settings.isPaused { return .paused }
         let others = members.filter { $0.sealing == nil }.map(\.name)
-        if !others.isEmpty { return .members(others) }
-        if settings.isSynchronous { return sync.standbys.isEmpty ? .nobodySynchronous : nil }
+        if !others.isEmpty { return .unsupportedMembers(others) }
+        if settings.isSynchronous { return sync.standbys.isEmpty ? .noSynchronousStandby : nil }
         if !successors.standbys.isEmpty { return nil }
         return leaderMember?.guards?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noSuccessor
     }

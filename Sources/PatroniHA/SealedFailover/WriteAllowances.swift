@@ -17,66 +17,66 @@ package struct WriteAllowances: Sendable, Hashable {
     // MARK: List updates
 
     /// Records both lists from a DCS read. `requestedAt` is when the read started.
-    package mutating func look(
-        at cluster: Cluster, asked: Moment, answered: Moment, by me: MemberName, isPrimary: Bool,
+    package mutating func observe(
+        _ cluster: Cluster, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
         _ settings: ClusterSettings
     ) {
-        sync.look(
-            at: TakeoverList(cluster.sync), asked: asked, answered: answered, by: me, isPrimary: isPrimary,
+        sync.observe(
+            TakeoverList(cluster.sync), requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
             mayInherit: settings.allowsSealedFailover && !settings.isPaused)
-        successors.look(
-            at: cluster.successors, asked: asked, answered: answered, by: me, isPrimary: isPrimary,
+        successors.observe(
+            cluster.successors, requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
             mayInherit: !cluster.successors.standbys.isEmpty)
     }
 
-    package mutating func wrote(_ list: TakeoverList, _ outcome: WriteOutcome, answered now: Moment) {
+    package mutating func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
         switch list.key {
-        case .sync: sync.wrote(list, outcome, answered: now)
-        case .successors: successors.wrote(list, outcome, answered: now)
+        case .sync: sync.recordWrite(list, outcome, receivedAt: now)
+        case .successors: successors.recordWrite(list, outcome, receivedAt: now)
         }
     }
 
-    package mutating func leaderKeyWasOurs(at asked: Moment) {
-        sync.leaderKeyWasOurs(at: asked)
-        successors.leaderKeyWasOurs(at: asked)
+    package mutating func recordLockHeld(at requestedAt: Moment) {
+        sync.recordLockHeld(at: requestedAt)
+        successors.recordLockHeld(at: requestedAt)
     }
 
     // MARK: Heartbeats
 
-    package mutating func carried(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion? {
-        sync.awaitAnswers(from: now)
-        return key == .sync ? sync.carried(at: now, by: me) : successors.carried(at: now, by: me)
+    package mutating func beginHeartbeatRound(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion? {
+        sync.expectResponses(from: now)
+        return key == .sync ? sync.beginHeartbeatRound(at: now, by: me) : successors.beginHeartbeatRound(at: now, by: me)
     }
 
-    package mutating func promised(by name: MemberName, for span: Duration, sent: Moment) {
-        sync.promised(by: name, for: span, sent: sent)
-        if successors.list.leader != nil { successors.promised(by: name, for: span, sent: sent) }
+    package mutating func recordPromise(by name: MemberName, for span: Duration, sent: Moment) {
+        sync.recordPromise(by: name, for: span, sent: sent)
+        if successors.list.leader != nil { successors.recordPromise(by: name, for: span, sent: sent) }
     }
 
     /// Returns true if the refusal contradicts a promise that has not expired.
-    package mutating func refused(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
-        let revoked = [sync.refused(by: name, sent: sent, at: now), successors.refused(by: name, sent: sent, at: now)]
+    package mutating func recordRefusal(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
+        let revoked = [sync.recordRefusal(by: name, sent: sent, at: now), successors.recordRefusal(by: name, sent: sent, at: now)]
         return revoked.contains(true)
     }
 
-    package mutating func rest() {
-        sync.rest()
-        successors.rest()
+    package mutating func stopHeartbeats() {
+        sync.stopHeartbeats()
+        successors.stopHeartbeats()
     }
 
-    package var heardUntil: Moment? { sync.heardUntil }
-    package func isHeard(at now: Moment) -> Bool { sync.isHeard(at: now) }
+    package var reachableUntil: Moment? { sync.reachableUntil }
+    package func isReachable(at now: Moment) -> Bool { sync.isReachable(at: now) }
 
     // MARK: Deadlines
 
-    package func end(of me: MemberName) -> Moment? { Self.earlier(sync.end(of: me), successors.end(of: me)) }
+    package func writeDeadline(for me: MemberName) -> Moment? { Self.earlier(sync.writeDeadline(for: me), successors.writeDeadline(for: me)) }
 
     package func earliestTakeover(from me: MemberName) -> Moment? {
         Self.earlier(sync.earliestTakeover(from: me), successors.earliestTakeover(from: me))
     }
 
-    package func mustHold(at now: Moment, _ me: MemberName) -> Bool {
-        sync.step(at: now, me) == .hold || successors.step(at: now, me) == .hold
+    package func mustSuspend(at now: Moment, _ me: MemberName) -> Bool {
+        sync.step(at: now, me) == .suspend || successors.step(at: now, me) == .suspend
     }
 
     package func nextStep(after now: Moment, _ me: MemberName) -> Moment? {

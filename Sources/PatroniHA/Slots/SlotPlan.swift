@@ -13,9 +13,9 @@ package struct ExistingSlot: Sendable, Hashable {
     package var name: String
     package var kind: Kind
     package var isActive: Bool
-    package var restart: LSN?
+    package var restartLSN: LSN?
     /// The LSN that the consumer of a logical slot has confirmed.
-    package var confirmed: LSN?
+    package var confirmedLSN: LSN?
     /// The slot holds back vacuum on behalf of its consumer.
     package var hasTransactionHorizon: Bool
     /// Whether `wal_status` is `lost`, so that the consumer can never resume.
@@ -24,15 +24,15 @@ package struct ExistingSlot: Sendable, Hashable {
     package var catalogHorizon: TransactionID?
 
     package init(
-        name: String, kind: Kind = .physical, isActive: Bool = false, restart: LSN? = nil,
-        confirmed: LSN? = nil,
+        name: String, kind: Kind = .physical, isActive: Bool = false, restartLSN: LSN? = nil,
+        confirmedLSN: LSN? = nil,
         hasTransactionHorizon: Bool = false, isLost: Bool = false, catalogHorizon: TransactionID? = nil
     ) {
         self.name = name
         self.kind = kind
         self.isActive = isActive
-        self.restart = restart
-        self.confirmed = confirmed
+        self.restartLSN = restartLSN
+        self.confirmedLSN = confirmedLSN
         self.hasTransactionHorizon = hasTransactionHorizon
         self.isLost = isLost
         self.catalogHorizon = catalogHorizon
@@ -71,7 +71,7 @@ package enum SlotPlan {
     /// has been promoted (HA-280). `spared` lists unknown slots that ``UnmanagedSlots`` does not allow to be dropped
     /// yet.
     package static func actions(
-        wanted: WantedSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
+        wanted: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         isPrimary: Bool = false, spared: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []
@@ -95,14 +95,14 @@ package enum SlotPlan {
             guard case .physical = present.kind, !present.isActive, slot.isExpectedActive != true,
                 !present.hasTransactionHorizon
             else { continue }
-            if let position = slot.position, let restart = present.restart, restart < position {
+            if let position = slot.position, let restart = present.restartLSN, restart < position {
                 actions.append(.advance(name, to: position))
             }
         }
         for (name, slot) in wanted.logical.sorted(by: { $0.key < $1.key }) {
             if let present = remaining[name] {
                 guard !isPrimary, !present.isActive, present.kind == slot.kind, let position = slot.position,
-                    let confirmed = present.confirmed, confirmed < position
+                    let confirmed = present.confirmedLSN, confirmed < position
                 else { continue }
                 actions.append(.advanceLogical(name, database: slot.database, to: position))
             } else if isPrimary {
@@ -113,22 +113,22 @@ package enum SlotPlan {
     }
 
     /// Returns the logical slots that exist on the primary and that a replica still has to copy (HA-273).
-    package static func missing(_ wanted: WantedSlots, existing: [ExistingSlot]) -> [String] {
+    package static func missing(_ wanted: DesiredSlots, existing: [ExistingSlot]) -> [String] {
         let names = Set(existing.map(\.name))
         return wanted.logical.filter { $0.value.position != nil && !names.contains($0.key) }.keys.sorted()
     }
 
     private static func dropReason(
-        _ slot: ExistingSlot, _ wanted: WantedSlots, _ mayCleanHorizons: Bool
+        _ slot: ExistingSlot, _ wanted: DesiredSlots, _ mayCleanHorizons: Bool
     ) -> SlotAction.DropReason? {
         if let logical = wanted.logical[slot.name] {
             return slot.kind != logical.kind ? .wrongKind : slot.isLost ? .lost : nil
         }
-        guard let wish = wanted.physical[slot.name] else { return .unknown }
+        guard let desired = wanted.physical[slot.name] else { return .unknown }
         guard case .physical = slot.kind else { return .wrongKind }
         if slot.isLost { return .lost }
-        if mayCleanHorizons, wish.isExpectedActive == false, slot.hasTransactionHorizon { return .horizon }
-        if wish.isExpectedActive != true, !slot.hasTransactionHorizon, slot.restart == nil { return .noPosition }
+        if mayCleanHorizons, desired.isExpectedActive == false, slot.hasTransactionHorizon { return .horizon }
+        if desired.isExpectedActive != true, !slot.hasTransactionHorizon, slot.restartLSN == nil { return .noPosition }
         return nil
     }
 }

@@ -22,7 +22,7 @@ package struct TransactionID: Sendable, Hashable {
 package struct SlotReadiness: Sendable, Hashable {
     private var safe: Set<String> = []
     /// The horizon of each logical slot on the primary at the time when this member's physical slot first had one.
-    private var held: [String: TransactionID] = [:]
+    private var initialHorizons: [String: TransactionID] = [:]
 
     package init() {}
 
@@ -30,27 +30,27 @@ package struct SlotReadiness: Sendable, Hashable {
     package mutating func forget(_ names: some Sequence<String>) {
         for name in names {
             safe.remove(name)
-            held[name] = nil
+            initialHorizons[name] = nil
         }
     }
 
     /// Returns the slots in `localSlots` that are not yet known to be safe.
-    package func doubtful(_ here: some Sequence<String>) -> [String] { here.filter { !safe.contains($0) }.sorted() }
+    package func unverified(_ localSlots: some Sequence<String>) -> [String] { localSlots.filter { !safe.contains($0) }.sorted() }
 
     /// Returns the slots that have just become safe. `ownHorizon` is the horizon of this member's physical slot on the
     /// primary. `primary` and `local` are the horizons of the logical slots on each server.
-    package mutating func judge(
-        ours: TransactionID?, there: [String: TransactionID], here: [String: TransactionID]
+    package mutating func verify(
+        ownHorizon: TransactionID?, primary: [String: TransactionID], local: [String: TransactionID]
     ) -> [String] {
-        guard let ours else { return [] }
+        guard let ownHorizon else { return [] }
         var found: [String] = []
-        for name in doubtful(here.keys) {
-            guard let needed = here[name], let before = held[name] ?? there[name] else { continue }
-            held[name] = before
-            if before.isNewer(than: ours) || ours.isNewer(than: needed) { continue }
+        for name in unverified(local.keys) {
+            guard let needed = local[name], let before = initialHorizons[name] ?? primary[name] else { continue }
+            initialHorizons[name] = before
+            if before.isNewer(than: ownHorizon) || ownHorizon.isNewer(than: needed) { continue }
             found.append(name)
             safe.insert(name)
-            held[name] = nil
+            initialHorizons[name] = nil
         }
         return found
     }
@@ -59,7 +59,7 @@ package struct SlotReadiness: Sendable, Hashable {
 extension Cluster {
     /// Returns the member whose slot on the leader carries this member's feedback: the member itself, or the top of its
     /// cascade.
-    package func nextToLeader(from name: MemberName, tags: Tags) -> MemberName {
+    package func cascadeRoot(from name: MemberName, tags: Tags) -> MemberName {
         var next = (name: name, tags: tags)
         var seen: Set<MemberName> = []
         while seen.insert(next.name).inserted, let upstream = member(next.tags.upstream), upstream.name != leader?.name

@@ -50,14 +50,14 @@ package struct UnmanagedSlots: Sendable, Hashable {
     ///   - slots: The existing slots that `ignore_slots` does not match.
     ///   - grace: How long a consumer has to reconnect after an event.
     package mutating func review(
-        _ slots: [ExistingSlot], wanted: WantedSlots, on server: Server, grace: Duration, at now: Moment
+        _ slots: [ExistingSlot], wanted: DesiredSlots, on server: Server, grace: Duration, at now: Moment
     ) -> Review {
         let isAfterEvent = postmaster != server.postmaster
         let wantedNames = Set(wanted.physical.keys).union(wanted.logical.keys)
         var review = Review()
         var next: [String: State] = [:]
         for slot in slots where !wantedNames.contains(slot.name) {
-            let (old, position) = (states[slot.name], slot.confirmed ?? slot.restart)
+            let (old, position) = (states[slot.name], slot.confirmedLSN ?? slot.restartLSN)
             var state = State.kept
             if old == .retired || managed.contains(slot.name) {
                 state = .retired

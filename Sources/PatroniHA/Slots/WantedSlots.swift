@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A physical slot that should exist.
-package struct WantedSlot: Sendable, Hashable {
+package struct DesiredSlot: Sendable, Hashable {
     /// The consumer's last known LSN. An inactive slot is advanced to it.
     package var position: LSN?
     /// Whether the consumer is expected to be connected to this server, or nil if either is acceptable.
@@ -33,98 +33,98 @@ package struct LogicalSlot: Sendable, Hashable {
 }
 
 /// The slots that should exist on one member (HA-263 to HA-270).
-package struct WantedSlots: Sendable, Hashable {
-    package var physical: [String: WantedSlot] = [:]
+package struct DesiredSlots: Sendable, Hashable {
+    package var physical: [String: DesiredSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
     /// This member, or one that streams from it, has logical slots to protect from vacuum (HA-276).
     package var needsHotStandbyFeedback = false
     /// Configuration errors, for the agent's log.
-    package var complaints: [String] = []
+    package var warnings: [String] = []
 
     package init() {}
 
     /// Computes the desired slots of a member. `isLeader` is true for a primary or standby leader. It requires
     /// PostgreSQL 11 or later, because older versions cannot advance slots.
-    package static func on(
-        _ me: MemberName, tags: Tags, isLeader: Bool, cluster: Cluster, settings: ClusterSettings
-    ) -> WantedSlots {
-        var wanted = WantedSlots()
-        guard settings.useSlots else { return wanted }
-        let place = SlotPlace(me: me, tags: tags, isLeader: isLeader, cluster: cluster, settings: settings)
-        wanted.addMembers(place)
-        wanted.addRetained(place)
-        wanted.addPermanent(place)
-        wanted.addFeedback(place)
-        return wanted
+    package static func compute(
+        for me: MemberName, tags: Tags, isLeader: Bool, cluster: Cluster, settings: ClusterSettings
+    ) -> DesiredSlots {
+        var desired = DesiredSlots()
+        guard settings.useSlots else { return desired }
+        let context = SlotContext(me: me, tags: tags, isLeader: isLeader, cluster: cluster, settings: settings)
+        desired.addMembers(context)
+        desired.addRetained(context)
+        desired.addPermanent(context)
+        desired.addFeedback(context)
+        return desired
     }
 
-    private mutating func addMembers(_ place: SlotPlace) {
-        let keepsForAll = place.settings.memberSlotsTTL > .zero
+    private mutating func addMembers(_ context: SlotContext) {
+        let keepsForAll = context.settings.memberSlotsTTL > .zero
         var owners: [String: [MemberName]] = [:]
-        for member in place.cluster.members where member.name != place.me && !member.tags.isArchiveOnly {
-            let isOurs = place.replicatesFromUs(member)
+        for member in context.cluster.members where member.name != context.me && !member.tags.isArchiveOnly {
+            let isOurs = context.isDownstream(member)
             // A member that cannot be promoted keeps slots only for the replicas that stream from it (HA-266).
-            let isWanted = keepsForAll ? place.tags.mayLead || member.tags.upstream == place.me : isOurs
+            let isWanted = keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
             guard isWanted else { continue }
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
-            var position = place.cluster.status.slots?[slot]
+            var position = context.cluster.status.slots?[slot]
             // A cascading member's slot on the leader does not advance, so the member's own LSN is more recent
             // (HA-417).
             if member.tags.upstream != nil, let own = member.position { position = max(own, position ?? .zero) }
-            physical[slot] = WantedSlot(position: position, isExpectedActive: isOurs)
+            physical[slot] = DesiredSlot(position: position, isExpectedActive: isOurs)
         }
         for (slot, names) in owners.sorted(by: { $0.key < $1.key }) where names.count > 1 {
             let list = names.map(\.text).joined(separator: ", ")
-            complaints.append("Following cluster members share a replication slot name: \(list) map to \(slot)")
+            warnings.append("Following cluster members share a replication slot name: \(list) map to \(slot)")
         }
     }
 
     /// Adds the slots of absent members, which are retained for a while in case they return (HA-267).
-    private mutating func addRetained(_ place: SlotPlace) {
-        guard place.tags.mayLead else { return }
-        for name in place.cluster.status.retainedSlots ?? [] where name != place.me.slotName && physical[name] == nil {
-            physical[name] = WantedSlot()
+    private mutating func addRetained(_ context: SlotContext) {
+        guard context.tags.isEligibleForPromotion else { return }
+        for name in context.cluster.status.retainedSlots ?? [] where name != context.me.slotName && physical[name] == nil {
+            physical[name] = DesiredSlot()
         }
     }
 
-    private mutating func addPermanent(_ place: SlotPlace) {
-        guard place.tags.mayLead else { return }
-        for (name, value) in PermanentSlots.configured(place.cluster).pairs {
+    private mutating func addPermanent(_ context: SlotContext) {
+        guard context.tags.isEligibleForPromotion else { return }
+        for (name, value) in PermanentSlots.configured(context.cluster).pairs {
             guard PermanentSlots.isValidName(name) else {
-                complaints.append("Invalid permanent replication slot name '\(name)'")
+                warnings.append("Invalid permanent replication slot name '\(name)'")
                 continue
             }
             switch PermanentSlots.kind(value) {
             case .logical(let database, let plugin):
-                guard place.canHaveLogicalSlots else { continue }
-                let position = place.cluster.status.slots?[name]
+                guard context.canHaveLogicalSlots else { continue }
+                let position = context.cluster.status.slots?[name]
                 logical[name] = LogicalSlot(database: database, plugin: plugin, position: position)
             case .physical(let clusterType):
-                guard place.isMeant(for: clusterType), name != place.me.slotName, physical[name] == nil else {
+                guard context.isMeant(for: clusterType), name != context.me.slotName, physical[name] == nil else {
                     continue
                 }
-                let cascading = place.cluster.members.first { $0.name.slotName == name && $0.tags.upstream != nil }
-                let positions = [place.cluster.status.slots?[name], cascading?.position].compactMap { $0 }
-                physical[name] = WantedSlot(
-                    position: positions.max(), isExpectedActive: cascading == nil && place.isLeader)
-            case nil: complaints.append("Bad value for slot '\(name)' in permanent_slots: \(value.text())")
+                let cascading = context.cluster.members.first { $0.name.slotName == name && $0.tags.upstream != nil }
+                let positions = [context.cluster.status.slots?[name], cascading?.position].compactMap { $0 }
+                physical[name] = DesiredSlot(
+                    position: positions.max(), isExpectedActive: cascading == nil && context.isLeader)
+            case nil: warnings.append("Bad value for slot '\(name)' in permanent_slots: \(value.text())")
             }
         }
         for name in physical.keys { logical[name] = nil }
     }
 
-    private mutating func addFeedback(_ place: SlotPlace) {
-        let isPassedOn = place.cluster.members.contains {
-            $0.tags.upstream == place.me && $0.mayLead && !$0.tags.isArchiveOnly
+    private mutating func addFeedback(_ context: SlotContext) {
+        let isPassedOn = context.cluster.members.contains {
+            $0.tags.upstream == context.me && $0.isEligibleForPromotion && !$0.tags.isArchiveOnly
         }
         needsHotStandbyFeedback =
-            !logical.isEmpty || isPassedOn && place.hasLogicalSlots && place.canHaveLogicalSlots
+            !logical.isEmpty || isPassedOn && context.hasLogicalSlots && context.canHaveLogicalSlots
     }
 }
 
 /// The member whose slots are being computed, and its cluster.
-private struct SlotPlace {
+private struct SlotContext {
     let me: MemberName
     let tags: Tags
     let isLeader: Bool
@@ -132,7 +132,7 @@ private struct SlotPlace {
     let settings: ClusterSettings
 
     /// Whether the member currently streams from this one (HA-264, HA-265).
-    func replicatesFromUs(_ member: Member) -> Bool {
+    func isDownstream(_ member: Member) -> Bool {
         guard let upstream = member.tags.upstream else { return isLeader }
         if upstream == me { return isLeader || member.name != cluster.leader?.name }
         return isLeader && cluster.member(upstream) == nil

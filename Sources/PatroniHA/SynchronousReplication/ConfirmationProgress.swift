@@ -8,15 +8,15 @@ import PatroniSupport
 /// for half of ``ClusterSettings/ttl`` is therefore not synchronous until it has caught up. The check runs every
 /// second, so the standby is removed within `ttl`, and a lost standby never blocks writes for longer than a lost
 /// primary would.
-package struct ConfirmationProgress: Sendable, Hashable {
+package struct StalledStandbyDetector: Sendable, Hashable {
     private struct Entry: Sendable, Hashable {
         /// The normalized member name.
         var name: String
         var position = LSN.zero
         /// When the standby last made progress, if it has unconfirmed WAL.
-        var owingSince: Moment?
+        var pendingSince: Moment?
         /// The LSN that a stalled standby must confirm before it can be synchronous again.
-        var untrustedBelow: LSN?
+        var catchUpTarget: LSN?
     }
 
     private var entries: [Entry] = []
@@ -24,40 +24,40 @@ package struct ConfirmationProgress: Sendable, Hashable {
     package init() {}
 
     /// How long a standby can go without confirming pending WAL.
-    package static func patience(_ settings: ClusterSettings) -> Duration { settings.ttl / 2 }
+    package static func timeout(_ settings: ClusterSettings) -> Duration { settings.ttl / 2 }
 
     /// The standbys that commits must not wait for.
-    package var stalled: Set<String> { Set(entries.lazy.filter { $0.untrustedBelow != nil }.map(\.name)) }
+    package var stalled: Set<String> { Set(entries.lazy.filter { $0.catchUpTarget != nil }.map(\.name)) }
 
     package func isStalled(_ name: MemberName) -> Bool {
-        entries.contains { $0.untrustedBelow != nil && $0.name == name.folded }
+        entries.contains { $0.catchUpTarget != nil && $0.name == name.normalized }
     }
 
-    mutating func note(_ now: SynchronousReplication.View) {
+    mutating func update(_ view: SynchronousReplication.View) {
         var found: [(name: String, position: LSN)] = []
-        for stream in now.status.streams {
-            guard let position = stream.position(now.status.commitLevel) else { continue }
-            let name = stream.name.folded
+        for stream in view.status.streams {
+            guard let position = stream.position(view.status.commitLevel) else { continue }
+            let name = stream.name.normalized
             if let place = found.firstIndex(where: { $0.name == name }) {
                 found[place].position = max(found[place].position, position)
             } else {
                 found.append((name, position))
             }
         }
-        let end = now.status.position
+        let end = view.status.position
         // The state of a disconnected standby is discarded, so it starts fresh when it reconnects.
         entries = found.map { name, position in
             var entry = entries.first { $0.name == name } ?? Entry(name: name)
             if position >= end {
-                entry.owingSince = nil
-            } else if position > entry.position || entry.owingSince == nil {
-                entry.owingSince = now.now
+                entry.pendingSince = nil
+            } else if position > entry.position || entry.pendingSince == nil {
+                entry.pendingSince = view.now
             }
             entry.position = position
-            if let since = entry.owingSince, now.now - since >= Self.patience(now.settings) {
-                entry.untrustedBelow = entry.untrustedBelow ?? end
+            if let since = entry.pendingSince, view.now - since >= Self.timeout(view.settings) {
+                entry.catchUpTarget = entry.catchUpTarget ?? end
             }
-            if let least = entry.untrustedBelow, position >= least { entry.untrustedBelow = nil }
+            if let least = entry.catchUpTarget, position >= least { entry.catchUpTarget = nil }
             return entry
         }
     }

@@ -22,19 +22,19 @@ package struct QuorumState: Sendable, Hashable {
     /// The standbys that should be synchronous.
     package var active: Set<String>
     /// The desired number of standbys that have each commit.
-    package var wanted: Int
+    package var desiredCount: Int
 
     package init(
         voters: Set<String>, quorum: Int, count: Int, names: Set<String>, confirmed: Set<String>,
-        active: Set<String>, wanted: Int
+        active: Set<String>, desiredCount: Int
     ) {
         self.voters = voters
         self.quorum = quorum
         self.count = min(count, names.count)
         self.names = names
         self.confirmed = confirmed
-        self.active = wanted > 0 ? active : []
-        self.wanted = wanted
+        self.active = desiredCount > 0 ? active : []
+        self.desiredCount = desiredCount
     }
 
     package enum Transition: Sendable, Hashable {
@@ -58,22 +58,22 @@ package struct QuorumState: Sendable, Hashable {
     package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: count, names: names) }
 
     /// The number of standbys that commits should eventually wait for.
-    package var goalCount: Int { min(wanted, active.count) }
+    package var goalCount: Int { min(desiredCount, active.count) }
     /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
-    package var hasNamesAsWanted: Bool { names == active && count == goalCount }
+    package var hasDesiredNames: Bool { names == active && count == goalCount }
     /// How many of `names` are certain to have any given acknowledged commit, old or new.
-    private var sure: Int { min(count, confirmed.intersection(names).count) }
+    private var guaranteedCopies: Int { min(count, confirmed.intersection(names).count) }
 
     /// Returns the next step. The state remains safe whether or not the step is carried out (HA-202 to HA-208).
     package func next() -> Transition {
-        guard isSafe else { return .reset(canonical(names, names.count - sure)) }
-        guard hasNamesAsWanted else { return changeNames() }
+        guard isSafe else { return .reset(canonical(names, names.count - guaranteedCopies)) }
+        guard hasDesiredNames else { return changeNames() }
         if voters == active, quorum == active.count - goalCount { return .done }
-        let least = active.count - sure
+        let least = active.count - guaranteedCopies
         // With fewer confirmations, more votes are required. That is better than a state in which no member can be
         // promoted.
-        let helps = sure > 0 && (voters.isEmpty || voters == active && least < quorum)
-        return sure == goalCount || helps ? .publish(canonical(active, least)) : .restart
+        let helps = guaranteedCopies > 0 && (voters.isEmpty || voters == active && least < quorum)
+        return guaranteedCopies == goalCount || helps ? .publish(canonical(active, least)) : .restart
     }
 
     /// Changes PostgreSQL first if the current `/sync` allows it. Otherwise all old and new standbys first become

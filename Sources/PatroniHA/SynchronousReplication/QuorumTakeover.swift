@@ -31,7 +31,7 @@ extension SyncState {
     /// Returns the state that a new primary can safely publish. `isReady` means that its very first commit is
     /// synchronous. Otherwise the quorum is raised above the available votes, so that no other member can be elected
     /// yet.
-    package func promised(_ isReady: Bool) -> SyncState {
+    package func publishable(isReady: Bool) -> SyncState {
         var state = self
         if !isReady { state.quorum = max(quorum, standbys.count) }
         return state

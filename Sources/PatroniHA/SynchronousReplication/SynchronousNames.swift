@@ -19,22 +19,22 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     /// The listed names, excluding `*`.
     package var names: [MemberName]
     /// Whether the list contains `*`, which matches any connected standby.
-    package var hasAnybody: Bool
+    package var hasWildcard: Bool
 
-    private enum CodingKeys: String, CodingKey { case method, count, names, hasAnybody }
+    private enum CodingKeys: String, CodingKey { case method, count, names, hasWildcard = "hasAnybody" }
 
-    init(_ method: Method, _ count: Int, _ names: [MemberName], hasAnybody: Bool = false) {
+    init(_ method: Method, _ count: Int, _ names: [MemberName], hasWildcard: Bool = false) {
         self.method = method
         self.count = count
         self.names = names
-        self.hasAnybody = hasAnybody
+        self.hasWildcard = hasWildcard
     }
 
     /// Commits wait for no standby.
-    package static let nobody = SynchronousNames(.first, 0, [])
+    package static let noStandby = SynchronousNames(.first, 0, [])
     /// Commits wait for any one standby (HA-188).
-    package static let anybody = anybody(.first)
-    static func anybody(_ method: Method) -> SynchronousNames { SynchronousNames(method, 1, [], hasAnybody: true) }
+    package static let anyStandby = anyStandby(.first)
+    static func anyStandby(_ method: Method) -> SynchronousNames { SynchronousNames(method, 1, [], hasWildcard: true) }
     /// Commits wait for every one of these.
     package static func all(_ names: [MemberName]) -> SynchronousNames {
         SynchronousNames(.first, names.count, names.sorted())
@@ -51,34 +51,34 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 
     /// Whether every commit waits for this standby.
     package func waitsFor(_ name: MemberName) -> Bool {
-        !hasAnybody && count >= names.count && names.contains { $0.matches(name) }
+        !hasWildcard && count >= names.count && names.contains { $0.matches(name) }
     }
 
     /// Whether both values have the same effect. The order and case of the names are irrelevant if commits wait for all
     /// of them.
-    package func means(_ other: SynchronousNames) -> Bool {
-        count == other.count && method == other.method && hasAnybody == other.hasAnybody
-            && (names == other.names || Set(names.map(\.folded)) == Set(other.names.map(\.folded)))
+    package func isEquivalent(to other: SynchronousNames) -> Bool {
+        count == other.count && method == other.method && hasWildcard == other.hasWildcard
+            && (names == other.names || Set(names.map(\.normalized)) == Set(other.names.map(\.normalized)))
     }
 
     /// Requires one more confirmation for each impostor, so that the same number of members must confirm. An impostor
     /// is another client that streams under a member's name. PostgreSQL identifies standbys only by name, so its
     /// confirmations count like the member's.
-    func with(_ strangers: [MemberName]) -> SynchronousNames { counting(strangers, 1) }
+    func including(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, 1) }
 
     /// Returns the guarantee that holds for the members alone if the impostors can also confirm commits.
-    func without(_ strangers: [MemberName]) -> SynchronousNames { counting(strangers, -1) }
+    func excluding(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, -1) }
 
-    private func counting(_ strangers: [MemberName], _ weight: Int) -> SynchronousNames {
-        if strangers.isEmpty || names.isEmpty { return self }
+    private func adjustingCount(_ impostors: [MemberName], _ weight: Int) -> SynchronousNames {
+        if impostors.isEmpty || names.isEmpty { return self }
         var result = self
-        result.count = max(0, count + weight * strangers.count { stranger in names.contains { $0.matches(stranger) } })
+        result.count = max(0, count + weight * impostors.count { impostor in names.contains { $0.matches(impostor) } })
         return result
     }
 
     /// The value of the setting, or nil if commits wait for no standby.
     package var text: String? {
-        let list = names.map { Self.quoted($0.shown) } + (hasAnybody ? ["*"] : [])
+        let list = names.map { Self.quoted($0.applicationName) } + (hasWildcard ? ["*"] : [])
         guard let first = list.first else { return nil }
         if list.count == 1, count == 1, method == .first { return first }
         return "\(method == .any ? "ANY " : "")\(count) (\(list.joined(separator: ",")))"
@@ -102,7 +102,7 @@ extension SynchronousNames {
     package init?(parsing text: String) {
         guard var tokens = Self.tokens(text)?[...] else { return nil }
         guard !tokens.isEmpty else {
-            self = .nobody
+            self = .noStandby
             return
         }
         var method = Method.first
@@ -119,17 +119,17 @@ extension SynchronousNames {
             count = number
         }
         var names: [MemberName] = []
-        var hasAnybody = false
+        var hasWildcard = false
         for (index, token) in tokens.enumerated() {
             switch (token, index % 2) {
-            case (.word("*"), 0): hasAnybody = true
+            case (.word("*"), 0): hasWildcard = true
             case (.word(let name), 0), (.quoted(let name), 0): names.append(MemberName(name))
             case (.comma, 1): break
             default: return nil
             }
         }
         guard tokens.count % 2 == 1 else { return nil }
-        self.init(method, count ?? 1, names, hasAnybody: hasAnybody)
+        self.init(method, count ?? 1, names, hasWildcard: hasWildcard)
     }
 
     private enum Token: Equatable {
@@ -191,5 +191,5 @@ package enum SynchronousStandbyNames: Sendable, Hashable {
     case managed(String?)
 
     /// Whether the agent manages the value and commits wait for a standby.
-    package var isSomebody: Bool { if case .managed(let names?) = self { !names.isEmpty } else { false } }
+    package var requiresStandby: Bool { if case .managed(let names?) = self { !names.isEmpty } else { false } }
 }

@@ -5,36 +5,36 @@ import PatroniClusterModel
 extension SynchronousReplication {
     /// Returns the next step towards `goal`. ``QuorumState`` determines the order in which changes are published,
     /// applied and confirmed.
-    mutating func quorumStep(_ now: View, _ goal: QuorumGoal) -> Step {
-        let inForce = noteQuorum(now)
-        guard now.sync.leader?.matches(now.me) == true else {
-            return publish([], now, now.sync.leader.map(Cause.otherLeader) ?? .enabled)
+    mutating func quorumStep(_ view: View, _ goal: QuorumGoal) -> Step {
+        let inForce = updateConfirmedVoters(view)
+        guard view.sync.leader?.matches(view.me) == true else {
+            return publish([], view, view.sync.leader.map(Cause.otherLeader) ?? .enabled)
         }
-        let names = spelled(now, inForce)
+        let names = originalNames(view, inForce)
         let state = QuorumState(
-            voters: Set(now.sync.standbys.map(\.folded)), quorum: now.sync.quorum,
-            count: inForce.hasAnybody ? 0 : inForce.count,
-            names: inForce.hasAnybody ? [] : Set(inForce.names.map(\.folded)), confirmed: confirmed,
-            active: Set(goal.members.map(\.folded)), wanted: goal.count)
+            voters: Set(view.sync.standbys.map(\.normalized)), quorum: view.sync.quorum,
+            count: inForce.hasWildcard ? 0 : inForce.count,
+            names: inForce.hasWildcard ? [] : Set(inForce.names.map(\.normalized)), confirmed: confirmed,
+            active: Set(goal.members.map(\.normalized)), desiredCount: goal.count)
         if !state.isSafe {
             // The last value that was set might not have been loaded yet, and might guarantee even less.
-            guard let told, told.means(inForce) else { return publish([], now, .mismatch) }
-            return step(for: state.next(), now, goal, names)
+            guard let requestedNames, requestedNames.isEquivalent(to: inForce) else { return publish([], view, .mismatch) }
+            return step(for: state.next(), view, goal, names)
         }
         // Resolve any pending write or setting first, because the next step depends on the state that is in effect.
-        if mayLand { return .publish(now.sync.unversioned, because: .settling) }
-        if let told, !told.means(inForce) { return .setNames(told) }
+        if hasPendingWrite { return .publish(view.sync.unversioned, because: .invalidatingPendingWrite) }
+        if let requestedNames, !requestedNames.isEquivalent(to: inForce) { return .setNames(requestedNames) }
         let wanted = goal.names(state.active.compactMap { names[$0] }, state.goalCount)
-        if told == nil, !now.sync.standbys.isEmpty, !wanted.means(inForce) { return .setNames(inForce) }
-        if state.hasNamesAsWanted, told == nil || !wanted.means(inForce) { return .setNames(wanted) }
-        return step(for: state.next(), now, goal, names)
+        if requestedNames == nil, !view.sync.standbys.isEmpty, !wanted.isEquivalent(to: inForce) { return .setNames(inForce) }
+        if state.hasDesiredNames, requestedNames == nil || !wanted.isEquivalent(to: inForce) { return .setNames(wanted) }
+        return step(for: state.next(), view, goal, names)
     }
 
     private func step(
-        for transition: QuorumState.Transition, _ now: View, _ goal: QuorumGoal, _ names: [String: MemberName]
+        for transition: QuorumState.Transition, _ view: View, _ goal: QuorumGoal, _ names: [String: MemberName]
     ) -> Step {
         func sync(_ voters: Set<String>, _ quorum: Int) -> SyncState {
-            SyncState(leader: now.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
+            SyncState(leader: view.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
         }
         switch transition {
         case .publish(let voters, let quorum): return .publish(sync(voters, quorum), because: .quorum)
@@ -47,27 +47,27 @@ extension SynchronousReplication {
 
     /// Records which standbys have all WAL from before the current names took effect (HA-183). A standby that was
     /// confirmed under other names must catch up again, because commits might have been acknowledged without it.
-    private mutating func noteQuorum(_ now: View) -> SynchronousNames {
-        let inForce = read.names(now.status.names).without(strangers)
-        if seen != inForce {
-            seen = inForce
-            mark = now.status.position
+    private mutating func updateConfirmedVoters(_ view: View) -> SynchronousNames {
+        let inForce = namesCache.parse(view.status.names).excluding(impostors: impostors)
+        if observedNames != inForce {
+            observedNames = inForce
+            catchUpTarget = view.status.position
             confirmed = []
         }
-        let words = inForce.method == .any ? ["quorum"] : ["sync", "potential"]
+        let syncStates = inForce.method == .any ? ["quorum"] : ["sync", "potential"]
         for name in inForce.names {
-            let hasCaughtUp = now.status.streams.contains {
-                $0.name.matches(name) && words.contains($0.syncState)
-                    && ($0.position(now.status.commitLevel) ?? .zero) >= mark
+            let hasCaughtUp = view.status.streams.contains {
+                $0.name.matches(name) && syncStates.contains($0.syncState)
+                    && ($0.position(view.status.commitLevel) ?? .zero) >= catchUpTarget
             }
-            if hasCaughtUp { confirmed.insert(name.folded) }
+            if hasCaughtUp { confirmed.insert(name.normalized) }
         }
         return inForce
     }
 
-    private func spelled(_ now: View, _ inForce: SynchronousNames) -> [String: MemberName] {
-        let known = inForce.names + now.sync.standbys + now.members.map(\.name)
-        return Dictionary(known.map { ($0.folded, $0) }, uniquingKeysWith: { $1 })
+    private func originalNames(_ view: View, _ inForce: SynchronousNames) -> [String: MemberName] {
+        let known = inForce.names + view.sync.standbys + view.members.map(\.name)
+        return Dictionary(known.map { ($0.normalized, $0) }, uniquingKeysWith: { $1 })
     }
 }
 
@@ -78,18 +78,18 @@ struct QuorumGoal {
     var method: SynchronousNames.Method
     var isStrict: Bool
 
-    init(_ now: SynchronousReplication.View, _ picked: [MemberName]) {
+    init(_ view: SynchronousReplication.View, _ picked: [MemberName]) {
         members = picked
-        isStrict = now.settings.isSynchronousModeStrict
-        let isQuorum = now.settings.synchronousMode == .quorum
+        isStrict = view.settings.isSynchronousModeStrict
+        let isQuorum = view.settings.synchronousMode == .quorum
         // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
-        count = isQuorum ? now.settings.synchronousNodeCount : picked.count
-        method = isQuorum && now.status.canWaitForAny ? .any : .first
+        count = isQuorum ? view.settings.synchronousNodeCount : picked.count
+        method = isQuorum && view.status.canWaitForAny ? .any : .first
     }
 
     /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
     func names(_ active: [MemberName], _ count: Int) -> SynchronousNames {
-        if active.isEmpty || count == 0 { return isStrict ? .anybody(method) : .nobody }
+        if active.isEmpty || count == 0 { return isStrict ? .anyStandby(method) : .noStandby }
         return SynchronousNames(method, count, active.sorted())
     }
 }

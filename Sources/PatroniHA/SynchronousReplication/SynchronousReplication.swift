@@ -60,164 +60,164 @@ package struct SynchronousReplication: Sendable, Hashable {
         case shrinking
         /// An earlier write with an unknown outcome might still be applied. This write changes the version, so that it
         /// fails.
-        case settling
+        case invalidatingPendingWrite
         case confirmed
         /// A step of quorum commit.
         case quorum
     }
 
     /// The last observed value of `synchronous_standby_names`.
-    var seen: SynchronousNames?
+    var observedNames: SynchronousNames?
     /// Caches the parsed value of the server's setting.
-    var read = ReadNames()
+    var namesCache = SynchronousNamesCache()
     /// The value that this agent last set. Until it has set one, a value from an earlier agent might still take effect.
-    private var ordered: SynchronousNames?
+    private var lastSetNames: SynchronousNames?
     /// The last value that was set, without the extra confirmations for impostors.
-    var told: SynchronousNames? { ordered?.without(strangers) }
+    var requestedNames: SynchronousNames? { lastSetNames?.excluding(impostors: impostors) }
     /// The member names that other replication clients are also using on this server.
-    package private(set) var strangers: [MemberName] = []
+    package private(set) var impostors: [MemberName] = []
     /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
-    var mark = LSN.zero
+    var catchUpTarget = LSN.zero
     /// The standbys that have reached `catchUpTarget`. Each one stays in the set while commits wait for it (HA-184).
     var confirmed: Set<String> = []
     /// Whether a write with an unknown outcome might still be applied. It is initially true, because an earlier agent
     /// might have left one.
-    private(set) var mayLand = true
+    private(set) var hasPendingWrite = true
     /// Whether the tracked state belongs to quorum commit. The state is reset when the mode changes.
-    private var countedVotes = false
+    private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
-    package private(set) var progress = ConfirmationProgress()
+    package private(set) var stallDetector = StalledStandbyDetector()
     /// The version of this agent's last write. Older versions are ignored. After a DCS restore, the agent replaces this
     /// whole value.
     package private(set) var lastWritten: KeyVersion?
     /// Whether this agent has attempted to write `/sync`.
-    package private(set) var hasTried = false
+    package private(set) var hasAttemptedWrite = false
     /// On a replica, whether the setting is prepared so that the very first commit after a promotion is synchronous.
-    package var isReady = false
+    package var isPreparedForPromotion = false
 
     package init() {}
 
     /// Returns the next step.
-    package mutating func step(_ now: View) -> Step {
-        let found = now.settings.useSlots ? now.status.streams.filter { $0.isStranger && $0.isStreaming } : []
-        strangers = found.map(\.name)
-        var members = now
-        if !found.isEmpty { members.status.streams.removeAll(where: \.isStranger) }
+    package mutating func step(_ view: View) -> Step {
+        let found = view.settings.useSlots ? view.status.streams.filter { $0.isImpostor && $0.isStreaming } : []
+        impostors = found.map(\.name)
+        var members = view
+        if !found.isEmpty { members.status.streams.removeAll(where: \.isImpostor) }
         let step = next(members)
-        if case .setNames(let names) = step { return .setNames(names.with(strangers)) }
+        if case .setNames(let names) = step { return .setNames(names.including(impostors: impostors)) }
         return step
     }
 
     /// Returns the next step for a view that has no impostors.
-    private mutating func next(_ now: View) -> Step {
-        if let last = lastWritten?.number, let read = now.sync.version?.number, read < last { return .wait }
-        guard now.settings.managesSynchronousStandbys else {
-            return now.sync.isEmpty && !(mayLand && hasTried)
+    private mutating func next(_ view: View) -> Step {
+        if let last = lastWritten?.number, let read = view.sync.version?.number, read < last { return .wait }
+        guard view.settings.managesSynchronousStandbys else {
+            return view.sync.isEmpty && !(hasPendingWrite && hasAttemptedWrite)
                 ? .useConfigured : .publish(.none, because: .disabled)
         }
         // Another member has taken over `/sync` from this one, so overwriting it would lose commits.
-        if let leader = now.sync.leader, !leader.matches(now.me),
-            now.members.contains(where: { $0.name.matches(leader) && $0.sealing?.missed == now.me })
+        if let leader = view.sync.leader, !leader.matches(view.me),
+            view.members.contains(where: { $0.name.matches(leader) && $0.sealing?.unreachableLeader == view.me })
         {
             return .wait
         }
-        progress.note(now)
-        let countsVotes = now.settings.synchronousMode == .quorum || now.sync.quorum != 0
-        if countsVotes != countedVotes {
-            countedVotes = countsVotes
-            seen = nil
+        stallDetector.update(view)
+        let countsVotes = view.settings.synchronousMode == .quorum || view.sync.quorum != 0
+        if countsVotes != wasQuorumMode {
+            wasQuorumMode = countsVotes
+            observedNames = nil
             confirmed = []
         }
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
-        let unreachable = now.members.filter { $0.sealing?.missed == now.me }.map(\.name.folded)
-        let picked = Self.pick(now, stalled: progress.stalled.union(unreachable))
-        return countsVotes ? quorumStep(now, QuorumGoal(now, picked)) : priorityStep(now, picked)
+        let unreachable = view.members.filter { $0.sealing?.unreachableLeader == view.me }.map(\.name.normalized)
+        let picked = Self.selectStandbys(view, stalled: stallDetector.stalled.union(unreachable))
+        return countsVotes ? quorumStep(view, QuorumGoal(view, picked)) : priorityStep(view, picked)
     }
 
-    private mutating func priorityStep(_ now: View, _ picked: [MemberName]) -> Step {
-        let inForce = note(now)
-        if let leader = now.sync.leader {
-            if !leader.matches(now.me) { return publish([], now, .otherLeader(leader)) }
+    private mutating func priorityStep(_ view: View, _ picked: [MemberName]) -> Step {
+        let inForce = updateConfirmedStandbys(view)
+        if let leader = view.sync.leader {
+            if !leader.matches(view.me) { return publish([], view, .otherLeader(leader)) }
         } else {
-            return publish([], now, .enabled)
+            return publish([], view, .enabled)
         }
-        let listed = now.sync.standbys
+        let listed = view.sync.standbys
         let kept = listed.filter { inForce.waitsFor($0) }
-        if kept != listed { return publish(kept, now, .mismatch) }
+        if kept != listed { return publish(kept, view, .mismatch) }
 
         let staying = listed.filter { name in picked.contains { $0.matches(name) } }
-        if staying != listed { return publish(staying, now, .shrinking) }
-        let wanted = wanted(picked, now.settings)
-        if !wanted.means(inForce) || told != wanted {
-            return mayLand ? publish(staying, now, .settling) : .setNames(wanted)
+        if staying != listed { return publish(staying, view, .shrinking) }
+        let wanted = desiredNames(picked, view.settings)
+        if !wanted.isEquivalent(to: inForce) || requestedNames != wanted {
+            return hasPendingWrite ? publish(staying, view, .invalidatingPendingWrite) : .setNames(wanted)
         }
 
-        let ready = picked.filter { confirmed.contains($0.folded) }
-        if ready.count != listed.count { return publish(ready, now, .confirmed) }
+        let ready = picked.filter { confirmed.contains($0.normalized) }
+        if ready.count != listed.count { return publish(ready, view, .confirmed) }
         return ready.count == picked.count ? .steady : .wait
     }
 
     /// Records that the setting took effect. Earlier commits might not be on any standby, so an unlisted standby must
     /// first catch up to this point.
-    package mutating func namesWereSet(_ names: SynchronousNames) {
-        (seen, ordered, confirmed) = (nil, names, [])
+    package mutating func recordNamesApplied(_ names: SynchronousNames) {
+        (observedNames, lastSetNames, confirmed) = (nil, names, [])
     }
 
     /// Records that the setting might be visible although it is unknown whether commits wait.
-    package mutating func namesWereNotSet() { (ordered, isReady) = (nil, false) }
+    package mutating func recordNamesUnconfirmed() { (lastSetNames, isPreparedForPromotion) = (nil, false) }
 
     /// Records the outcome of a write to `/sync`.
-    package mutating func learned(_ outcome: WriteOutcome) {
-        hasTried = true
+    package mutating func recordWrite(_ outcome: WriteOutcome) {
+        hasAttemptedWrite = true
         switch outcome {
         case .written(let version):
-            mayLand = false
+            hasPendingWrite = false
             lastWritten = version
-        case .unknown: mayLand = true
+        case .unknown: hasPendingWrite = true
         case .conflict: break
         }
     }
 
     /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
-    private func wanted(_ picked: [MemberName], _ settings: ClusterSettings) -> SynchronousNames {
-        if picked.isEmpty { return settings.isSynchronousModeStrict ? .anybody : .nobody }
+    private func desiredNames(_ picked: [MemberName], _ settings: ClusterSettings) -> SynchronousNames {
+        if picked.isEmpty { return settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
         return .all(picked)
     }
 
-    func publish(_ standbys: [MemberName], _ now: View, _ cause: Cause) -> Step {
-        .publish(SyncState(leader: now.me, standbys: standbys.sorted()), because: cause)
+    func publish(_ standbys: [MemberName], _ view: View, _ cause: Cause) -> Step {
+        .publish(SyncState(leader: view.me, standbys: standbys.sorted()), because: cause)
     }
 
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
     /// setting.
-    private mutating func note(_ now: View) -> SynchronousNames {
-        let inForce = read.names(now.status.names).without(strangers)
-        if seen != inForce {
-            seen = inForce
-            mark = now.status.position
-            confirmed.formIntersection(inForce.names.map(\.folded))
+    private mutating func updateConfirmedStandbys(_ view: View) -> SynchronousNames {
+        let inForce = namesCache.parse(view.status.names).excluding(impostors: impostors)
+        if observedNames != inForce {
+            observedNames = inForce
+            catchUpTarget = view.status.position
+            confirmed.formIntersection(inForce.names.map(\.normalized))
         }
         for name in inForce.names where inForce.waitsFor(name) {
-            let isListed = now.sync.leader?.matches(now.me) == true && now.sync.hasStandby(name)
-            let hasCaughtUp = now.status.streams.contains {
+            let isListed = view.sync.leader?.matches(view.me) == true && view.sync.hasStandby(name)
+            let hasCaughtUp = view.status.streams.contains {
                 $0.name.matches(name) && $0.syncState == "sync"
-                    && ($0.position(now.status.commitLevel) ?? .zero) >= mark
+                    && ($0.position(view.status.commitLevel) ?? .zero) >= catchUpTarget
             }
-            if isListed || hasCaughtUp { confirmed.insert(name.folded) }
+            if isListed || hasCaughtUp { confirmed.insert(name.normalized) }
         }
         return inForce
     }
 }
 
 /// Caches the parsed setting, which is read every second but rarely changes.
-struct ReadNames: Sendable, Hashable {
+struct SynchronousNamesCache: Sendable, Hashable {
     private var text = ""
-    private var names = SynchronousNames.nobody
+    private var names = SynchronousNames.noStandby
 
-    mutating func names(_ text: String) -> SynchronousNames {
+    mutating func parse(_ text: String) -> SynchronousNames {
         if text != self.text {
             self.text = text
-            names = SynchronousNames(parsing: text) ?? .nobody
+            names = SynchronousNames(parsing: text) ?? .noStandby
         }
         return names
     }

@@ -15,11 +15,11 @@ package struct StandbyStream: Sendable, Hashable {
     package var replayed: LSN?
     /// Whether the connection has a member's name but does not use that member's existing slot, which means that it
     /// belongs to another client.
-    package var isStranger: Bool
+    package var isImpostor: Bool
 
     package init(
         name: MemberName, isStreaming: Bool, syncState: String, written: LSN?, flushed: LSN?, replayed: LSN?,
-        isStranger: Bool = false
+        isImpostor: Bool = false
     ) {
         self.name = name
         self.isStreaming = isStreaming
@@ -27,7 +27,7 @@ package struct StandbyStream: Sendable, Hashable {
         self.written = written
         self.flushed = flushed
         self.replayed = replayed
-        self.isStranger = isStranger
+        self.isImpostor = isImpostor
     }
 
     /// The position that `synchronous_commit` waits for (HA-178).
@@ -69,55 +69,55 @@ extension SynchronousReplication {
     struct Candidate {
         var name: MemberName
         var priority: Int
-        var mayLead: Bool
+        var isEligibleForPromotion: Bool
         var syncState: String
         var position: LSN
     }
 
     /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit it
     /// returns all eligible ones, because each additional voter can replace another.
-    package static func pick(_ now: View, stalled: Set<String> = []) -> [MemberName] {
-        let candidates = candidates(now)
+    package static func selectStandbys(_ view: View, stalled: Set<String> = []) -> [MemberName] {
+        let candidates = candidates(view)
         // A single candidate can only be compared with the primary itself (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
-        let front = most ?? now.status.position
+        let front = most ?? view.status.position
         let able = candidates.filter { candidate in
-            guard let most = now.settings.maximumLagOnSyncNode else { return true }
+            guard let most = view.settings.maximumLagOnSyncNode else { return true }
             return candidate.position.lag(behind: front) <= most
         }
-        let confirming = able.filter { !stalled.contains($0.name.folded) }
+        let confirming = able.filter { !stalled.contains($0.name.normalized) }
         // In strict mode commits wait in any case, so a stalled standby is better than none.
-        let chosen = confirming.isEmpty && now.settings.isSynchronousModeStrict ? able : confirming
-        let (leading, others) = (chosen.filter(\.mayLead).map(\.name), chosen.filter { !$0.mayLead }.map(\.name))
-        let wanted = now.settings.synchronousNodeCount
-        guard now.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(wanted)) }
+        let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
+        let (leading, others) = (chosen.filter(\.isEligibleForPromotion).map(\.name), chosen.filter { !$0.isEligibleForPromotion }.map(\.name))
+        let wanted = view.settings.synchronousNodeCount
+        guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(wanted)) }
         // Standbys that cannot be promoted come last, because they might be ahead of all that can (HA-211).
-        let voters = leading + awaited(now, except: leading + others)
+        let voters = leading + reconnectingStandbys(view, except: leading + others)
         return voters + others.prefix(max(0, wanted - voters.count))
     }
 
     /// Returns the running, previously synchronous members that are expected to reconnect to a newly started primary
     /// (HA-191).
-    private static func awaited(_ now: View, except present: [MemberName]) -> [MemberName] {
-        guard let end = now.graceUntil, now.now < end else { return [] }
-        let names = SynchronousNames(parsing: now.status.names)?.names ?? []
-        return now.members.filter { member in
-            (now.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning && member.tags.maySync
-                && member.mayLead && !present.contains(member.name)
+    private static func reconnectingStandbys(_ view: View, except present: [MemberName]) -> [MemberName] {
+        guard let end = view.graceUntil, view.now < end else { return [] }
+        let names = SynchronousNames(parsing: view.status.names)?.names ?? []
+        return view.members.filter { member in
+            (view.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning && member.tags.canBeSynchronous
+                && member.isEligibleForPromotion && !present.contains(member.name)
         }
         .map(\.name)
     }
 
     /// Returns the running members that stream from this server and can be synchronous, best first.
-    private static func candidates(_ now: View) -> [Candidate] {
-        let members = now.members.filter { $0.isRunning && $0.tags.maySync && !$0.name.matches(now.me) }
-        let streams = now.status.streams.filter { $0.position(now.status.commitLevel) != nil }
+    private static func candidates(_ view: View) -> [Candidate] {
+        let members = view.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(view.me) }
+        let streams = view.status.streams.filter { $0.position(view.status.commitLevel) != nil }
         var candidates: [Candidate] = []
-        for member in members where !cascades(member, members, streams) {
+        for member in members where !isCascading(member, members, streams) {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
-                    name: member.name, priority: member.tags.syncPriority, mayLead: member.mayLead,
-                    syncState: $0.syncState, position: $0.position(now.status.commitLevel) ?? .zero)
+                    name: member.name, priority: member.tags.syncPriority, isEligibleForPromotion: member.isEligibleForPromotion,
+                    syncState: $0.syncState, position: $0.position(view.status.commitLevel) ?? .zero)
             }
             // A dead connection can remain listed for a while together with the standby's new one.
             if let best = own.min(by: isBetter) { candidates.append(best) }
@@ -134,7 +134,7 @@ extension SynchronousReplication {
 
     /// Whether the member is about to cascade from another replica that is already streaming, so that commits should
     /// not wait for it.
-    private static func cascades(_ member: Member, _ members: [Member], _ streams: [StandbyStream]) -> Bool {
+    private static func isCascading(_ member: Member, _ members: [Member], _ streams: [StandbyStream]) -> Bool {
         if member.tags.upstream == nil { return false }
         var current = member
         for _ in members {

@@ -4,7 +4,7 @@ import PatroniClusterModel
 
 /// Members publish their LSNs at different times, so under load a replica might never appear level with the leader. A
 /// replica is considered up to date once it has replayed an LSN that the leader published earlier.
-package struct SecondCopy: Sendable {
+package struct UpgradedReplicaTracker: Sendable {
     private var target: (cluster: SystemIdentifier?, position: LSN)?
 
     package init() {}

@@ -4,38 +4,38 @@ import NIOCore
 import Synchronization
 
 /// Passes chunks from the event loop to the reading task.
-final class ArrivingBody: Sendable {
+final class StreamingBody: Sendable {
     private static let limit = 1 << 20
 
-    let pieces: AsyncThrowingStream<[UInt8], any Error>
-    private let arrival: AsyncThrowingStream<[UInt8], any Error>.Continuation
+    let chunks: AsyncThrowingStream<[UInt8], any Error>
+    private let continuation: AsyncThrowingStream<[UInt8], any Error>.Continuation
     private let channel: any Channel
-    private let waiting = Atomic<Int>(0)
+    private let bufferedByteCount = Atomic<Int>(0)
     private let hasEnded = Atomic<Bool>(false)
 
     init(_ channel: any Channel) {
         self.channel = channel
-        (pieces, arrival) = AsyncThrowingStream.makeStream()
+        (chunks, continuation) = AsyncThrowingStream.makeStream()
     }
 
     /// Closes the connection, because a released body has no reader.
     deinit { close() }
 
-    var isFull: Bool { waiting.load(ordering: .relaxed) > Self.limit }
+    var isFull: Bool { bufferedByteCount.load(ordering: .relaxed) > Self.limit }
 
     func add(_ piece: [UInt8]) {
-        waiting.add(piece.count, ordering: .relaxed)
-        arrival.yield(piece)
+        bufferedByteCount.add(piece.count, ordering: .relaxed)
+        continuation.yield(piece)
     }
 
     func end(_ failure: HTTPFailure? = nil) {
         hasEnded.store(true, ordering: .relaxed)
-        arrival.finish(throwing: failure)
+        continuation.finish(throwing: failure)
     }
 
     /// Records that the reader has consumed a chunk, and resumes reading if the buffer is no longer full.
-    func took(_ count: Int) {
-        let before = waiting.subtract(count, ordering: .relaxed).oldValue
+    func recordConsumed(_ count: Int) {
+        let before = bufferedByteCount.subtract(count, ordering: .relaxed).oldValue
         if before > Self.limit, before - count <= Self.limit { channel.read() }
     }
 

@@ -22,7 +22,7 @@ struct ConnectionOptions: Sendable {
 
 /// Pooled connections that share their TLS settings. Each user holds a reference, and releasing the last one closes the
 /// connections.
-final class ClientConnections: Sendable {
+final class HTTPConnectionPool: Sendable {
     private struct State {
         /// All open connections, so that they can be closed with the pool.
         var open: [ObjectIdentifier: any Channel] = [:]
@@ -79,19 +79,19 @@ final class ClientConnections: Sendable {
     /// Sends a request and waits for the complete response, or only for its head if `maximumBody` is nil.
     func perform(
         _ request: HTTPRequest, by deadline: NIODeadline, maximumBody: Int?
-    ) async throws(HTTPFailure) -> Exchange.Answer {
+    ) async throws(HTTPFailure) -> Exchange.Response {
         let target = request.target
         guard let address = RequestAddress(request.url) else {
             throw .cannotConnect("\(target): not a valid address")
         }
         let origin = address.origin
         let early = EarlyFailure()
-        func run(on channel: any Channel, by deadline: NIODeadline) async throws -> Exchange.Answer {
+        func run(on channel: any Channel, by deadline: NIODeadline) async throws -> Exchange.Response {
             let exchange = Exchange(
                 head: HTTPRequestHead(request, to: address), body: request.body, target: target, deadline: deadline,
                 maximumBody: maximumBody, answer: channel.eventLoop.makePromise(),
                 release: { [weak self] channel in
-                    if let self { keep(channel, for: origin) } else { channel.close(promise: nil) }
+                    if let self { returnToPool(channel, for: origin) } else { channel.close(promise: nil) }
                 })
             return try await Self.run(exchange, on: channel, early)
         }
@@ -105,7 +105,7 @@ final class ClientConnections: Sendable {
                 }
             }
             let opened = try await connect(to: origin, for: request, by: deadline, early)
-            remember(opened.channel)
+            register(opened.channel)
             return try await run(on: opened.channel, by: opened.deadline)
         } catch {
             throw Task.isCancelled ? .timedOut("\(target): cancelled") : HTTPFailure(error, target: target)
@@ -114,7 +114,7 @@ final class ClientConnections: Sendable {
 
     private static func run(
         _ exchange: Exchange, on channel: any Channel, _ early: EarlyFailure
-    ) async throws -> Exchange.Answer {
+    ) async throws -> Exchange.Response {
         channel.writeAndFlush(exchange).whenFailure { error in
             exchange.answer.fail(early.error.withLock { $0 } ?? error)
             channel.close(promise: nil)
@@ -152,7 +152,7 @@ final class ClientConnections: Sendable {
 
     // MARK: Pooled connections
 
-    private func remember(_ channel: any Channel) {
+    private func register(_ channel: any Channel) {
         let key = ObjectIdentifier(channel)
         let isClosed = state.withLock { state in
             if !state.isClosed { state.open[key] = channel }
@@ -167,7 +167,7 @@ final class ClientConnections: Sendable {
         }
     }
 
-    private func keep(_ channel: any Channel, for origin: Origin) {
+    private func returnToPool(_ channel: any Channel, for origin: Origin) {
         state.withLock { state in
             if !state.isClosed { state.idle[origin, default: []].append((channel, .now())) }
         }

@@ -14,9 +14,9 @@ extension TLSConfiguration {
         // The host name is checked per connection, by `NIOSSLClientHandler.verifying`.
         certificateVerification = settings.verifiesServer ? .noHostnameVerification : .none
         do throws(TLSFileError) {
-            if let text = settings.authoritiesText, settings.verifiesServer {
+            if let text = settings.caData, settings.verifiesServer {
                 trustRoots = .certificates(try TLSFiles.certificates(in: text, "CA certificate"))
-            } else if let file = settings.authorities, settings.verifiesServer {
+            } else if let file = settings.caFile, settings.verifiesServer {
                 trustRoots = .certificates(try TLSFiles.certificates(file, "CA certificate"))
             }
             if let identity = settings.identityText {

@@ -5,32 +5,32 @@ import SystemPackage
 
 extension ClientTLSSettings {
     /// The paths of the certificate and key files.
-    var files: [FilePath] { [authorities, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
+    var files: [FilePath] { [caFile, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
 }
 
 /// The pool that is known to work, and optionally a newer one that has not succeeded yet. A renewed certificate that
 /// the server rejects must not cost the leader its lock.
-struct ConnectionChoice: Sendable {
-    private(set) var proven: ClientConnections
-    private(set) var candidate: ClientConnections?
+struct PoolRotation: Sendable {
+    private(set) var verified: HTTPConnectionPool
+    private(set) var candidate: HTTPConnectionPool?
 
-    init(_ first: ClientConnections) { proven = first }
+    init(_ first: HTTPConnectionPool) { verified = first }
 
     /// The pool for the next request.
-    var next: ClientConnections { candidate ?? proven }
+    var next: HTTPConnectionPool { candidate ?? verified }
 
-    mutating func consider(_ newer: ClientConnections) { candidate = newer }
+    mutating func setCandidate(_ newer: HTTPConnectionPool) { candidate = newer }
 
     /// Records that a pool received a response. An older pool closes when its last request ends.
-    mutating func worked(_ connections: ClientConnections) {
+    mutating func recordSuccess(_ connections: HTTPConnectionPool) {
         guard connections === candidate else { return }
-        proven = connections
+        verified = connections
         candidate = nil
     }
 
     /// Records that a pool received no response. Returns the pool to try instead, if any.
-    mutating func failed(_ connections: ClientConnections) -> ClientConnections? {
+    mutating func recordFailure(_ connections: HTTPConnectionPool) -> HTTPConnectionPool? {
         if connections === candidate { candidate = nil }
-        return connections === proven ? nil : proven
+        return connections === verified ? nil : verified
     }
 }

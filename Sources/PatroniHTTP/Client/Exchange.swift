@@ -8,9 +8,9 @@ import Synchronization
 /// A request that is handed to a connection, with the promise for its response.
 struct Exchange: Sendable {
     /// A response whose body is either complete or still streaming.
-    struct Answer: Sendable {
-        var whole: HTTPAnswer
-        var rest: ArrivingBody?
+    struct Response: Sendable {
+        var buffered: HTTPClientResponse
+        var streamingBody: StreamingBody?
     }
 
     let head: HTTPRequestHead
@@ -21,7 +21,7 @@ struct Exchange: Sendable {
     let deadline: NIODeadline
     /// The maximum size of a buffered body in bytes. If nil, the body is streamed.
     let maximumBody: Int?
-    let answer: EventLoopPromise<Answer>
+    let answer: EventLoopPromise<Response>
     /// Returns the connection to its pool once the response is complete.
     let release: @Sendable (any Channel) -> Void
 }
@@ -42,8 +42,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         let exchange: Exchange
         var timer: Scheduled<Void>?
         var head: HTTPResponseHead?
-        var answer = HTTPAnswer(status: 0)
-        var rest: ArrivingBody?
+        var answer = HTTPClientResponse(status: 0)
+        var streamingBody: StreamingBody?
     }
 
     private var progress: Progress?
@@ -57,7 +57,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let exchange = Self.unwrapOutboundIn(data)
         let loop = context.eventLoop.assumeIsolated()
-        let timer = loop.scheduleTask(deadline: exchange.deadline) { self.runOut(context) }
+        let timer = loop.scheduleTask(deadline: exchange.deadline) { self.handleTimeout(context) }
         progress = Progress(exchange: exchange, timer: timer)
         context.write(Self.wrapOutboundOut(.head(exchange.head)), promise: nil)
         if let body = exchange.body {
@@ -74,27 +74,27 @@ final class ExchangeHandler: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch Self.unwrapInboundIn(data) {
         case .head(let head): begin(head, context)
-        case .body(let piece): take(piece, context)
+        case .body(let piece): receiveChunk(piece, context)
         case .end: end(context)
         }
     }
 
     private func begin(_ head: HTTPResponseHead, _ context: ChannelHandlerContext) {
         // Close the connection on an unsolicited response, because it cannot be trusted with the next request.
-        guard var now = progress else { return context.close(promise: nil) }
-        now.head = head
-        now.answer = HTTPAnswer(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
-        if now.exchange.maximumBody == nil {
-            now.timer?.cancel()
-            let rest = ArrivingBody(context.channel)
-            now.rest = rest
-            now.exchange.answer.succeed(Exchange.Answer(whole: now.answer, rest: rest))
+        guard var current = progress else { return context.close(promise: nil) }
+        current.head = head
+        current.answer = HTTPClientResponse(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
+        if current.exchange.maximumBody == nil {
+            current.timer?.cancel()
+            let rest = StreamingBody(context.channel)
+            current.streamingBody = rest
+            current.exchange.answer.succeed(Exchange.Response(buffered: current.answer, streamingBody: rest))
         }
-        progress = now
+        progress = current
     }
 
-    private func take(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
-        if let rest = progress?.rest { return rest.add(Array(piece.readableBytesView)) }
+    private func receiveChunk(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
+        if let rest = progress?.streamingBody { return rest.add(Array(piece.readableBytesView)) }
         guard let limit = progress?.exchange.maximumBody, let count = progress?.answer.body.count else { return }
         if count + piece.readableBytes > limit { return fail(.tooLarge(limit: limit), context) }
         progress?.answer.body.append(contentsOf: piece.readableBytesView)
@@ -110,21 +110,21 @@ final class ExchangeHandler: ChannelDuplexHandler {
         } else {
             context.close(promise: nil)
         }
-        if let rest = done.rest {
+        if let rest = done.streamingBody {
             rest.end()
         } else {
-            done.exchange.answer.succeed(Exchange.Answer(whole: done.answer))
+            done.exchange.answer.succeed(Exchange.Response(buffered: done.answer))
         }
     }
 
     /// Applies backpressure, so that a slow reader stalls the server instead of growing this process's memory.
     func read(context: ChannelHandlerContext) {
-        if progress?.rest?.isFull != true { context.read() }
+        if progress?.streamingBody?.isFull != true { context.read() }
     }
 
     // MARK: Failures
 
-    private func runOut(_ context: ChannelHandlerContext) {
+    private func handleTimeout(_ context: ChannelHandlerContext) {
         guard let target = progress?.exchange.target else { return }
         fail(
             isReady ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
@@ -151,7 +151,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         progress = nil
         failed?.timer?.cancel()
         failed?.exchange.answer.fail(failure)
-        failed?.rest?.end(failure)
+        failed?.streamingBody?.end(failure)
         context.close(promise: nil)
     }
 }

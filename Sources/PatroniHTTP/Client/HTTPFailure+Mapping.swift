@@ -25,7 +25,7 @@ extension HTTPFailure {
         case let error as NIOSSLExtraError: self = .tls("\(target): \(error.description)")
         // The server closed the connection abruptly, and it might already have read the request.
         case NIOSSLError.uncleanShutdown: self = .broken("\(target): the connection broke off")
-        case is NIOSSLError, is BoringSSLError: self = .tls("\(target): \(TLSWords.explain(error))")
+        case is NIOSSLError, is BoringSSLError: self = .tls("\(target): \(TLSErrorMessages.explain(error))")
         case is CancellationError: self = .timedOut("\(target): cancelled")
         default: self = .broken("\(target): \(error)")
         }

@@ -42,7 +42,7 @@ package struct HTTPRequest: Sendable {
 }
 
 /// A complete response with any status.
-package struct HTTPAnswer: Sendable {
+package struct HTTPClientResponse: Sendable {
     package var status: Int
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]

@@ -10,13 +10,13 @@ import Synchronization
 /// Sends HTTP/1.1 requests over pooled connections. Redirects are not followed. Renewed certificate files are picked up
 /// automatically.
 package final class HTTPTransport: Sendable {
-    private let choice: Mutex<ConnectionChoice>
+    private let pools: Mutex<PoolRotation>
     private let addresses: [String: String]
     private let time: any TimeSource
     private let logger: Logger?
     /// When the certificate files are next checked for changes.
-    private let nextLook: Mutex<Moment>
-    private let pause: Duration
+    private let nextFileCheck: Mutex<Moment>
+    private let fileCheckInterval: Duration
 
     /// Throws if a certificate or key in `tls` is unusable. Host names in `addresses` are not resolved. The connection
     /// goes to the given address, and the certificate must still match the name. If `acceptsAddressCertificates` is
@@ -24,18 +24,18 @@ package final class HTTPTransport: Sendable {
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
         acceptsAddressCertificates: Bool = false, hosts: HostCache = .shared,
-        time: any TimeSource = SystemTime(), logger: Logger? = nil, lookingEvery pause: Duration = .seconds(10),
+        time: any TimeSource = SystemTime(), logger: Logger? = nil, checkingFilesEvery fileCheckInterval: Duration = .seconds(10),
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
             addresses: addresses, acceptsAddressCertificates: acceptsAddressCertificates, idleLimit: idleLimit,
             hosts: hosts)
-        choice = Mutex(ConnectionChoice(try ClientConnections(tls, options)))
+        pools = Mutex(PoolRotation(try HTTPConnectionPool(tls, options)))
         self.addresses = addresses
         self.time = time
         self.logger = logger
-        self.pause = pause
-        nextLook = Mutex(time.now + pause)
+        self.fileCheckInterval = fileCheckInterval
+        nextFileCheck = Mutex(time.now + fileCheckInterval)
     }
 
     // MARK: Certificate renewal
@@ -43,30 +43,30 @@ package final class HTTPTransport: Sendable {
     /// Applies new TLS settings and rereads their files. Running requests continue. If it throws, the previous settings
     /// stay in effect.
     package func use(_ tls: ClientTLSSettings) async throws(HTTPFailure) {
-        if let newer = try await connections(tls, newerThan: choice.withLock { $0.next }) {
-            choice.withLock { $0.consider(newer) }
+        if let newer = try await connections(tls, newerThan: pools.withLock { $0.next }) {
+            pools.withLock { $0.setCandidate(newer) }
         }
     }
 
     /// Returns a new pool, or nil if neither the settings nor the files have changed.
     private func connections(
-        _ tls: ClientTLSSettings, newerThan before: ClientConnections
-    ) async throws(HTTPFailure) -> ClientConnections? {
-        try await offPool { () throws(HTTPFailure) -> ClientConnections? in
+        _ tls: ClientTLSSettings, newerThan before: HTTPConnectionPool
+    ) async throws(HTTPFailure) -> HTTPConnectionPool? {
+        try await offPool { () throws(HTTPFailure) -> HTTPConnectionPool? in
             if tls == before.tls, FileStamp.all(tls.files) == before.stamps { return nil }
-            return try ClientConnections(tls, before.options)
+            return try HTTPConnectionPool(tls, before.options)
         }
     }
 
     /// Checks the certificate files periodically in the background, because cert-manager and the kubelet replace them
     /// without notice.
     private func renewIfDue() {
-        let before = choice.withLock { $0.next }
+        let before = pools.withLock { $0.next }
         if before.tls.files.isEmpty { return }
         let now = time.now
-        let isDue = nextLook.withLock { next in
+        let isDue = nextFileCheck.withLock { next in
             guard now >= next else { return false }
-            next = now + pause
+            next = now + fileCheckInterval
             return true
         }
         guard isDue else { return }
@@ -74,7 +74,7 @@ package final class HTTPTransport: Sendable {
             do throws(HTTPFailure) {
                 let newer = try await connections(before.tls, newerThan: before)
                 // Do not overwrite settings that changed in the meantime.
-                choice.withLock { if let newer, $0.next === before { $0.consider(newer) } }
+                pools.withLock { if let newer, $0.next === before { $0.setCandidate(newer) } }
             } catch {
                 logger?.warning("renewed certificates can't be used yet, the old ones stay: \(error)")
             }
@@ -84,11 +84,11 @@ package final class HTTPTransport: Sendable {
     /// Sends a request and waits for the complete response.
     package func send(
         _ request: HTTPRequest, by deadline: Moment, maximumBody: Int = 16 << 20
-    ) async throws(HTTPFailure) -> HTTPAnswer {
-        try await trying { connections in
+    ) async throws(HTTPFailure) -> HTTPClientResponse {
+        try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
                 return .success(
-                    try await connections.perform(request, by: ioDeadline(deadline), maximumBody: maximumBody).whole)
+                    try await connections.perform(request, by: ioDeadline(deadline), maximumBody: maximumBody).buffered)
             } catch { return .failure(await explained(error, request)) }
         }.get()
     }
@@ -96,7 +96,7 @@ package final class HTTPTransport: Sendable {
     /// Sends a request and streams the response body without a time limit. Cancelling the task or ending the iteration
     /// closes the connection.
     package func stream(_ request: HTTPRequest, headBy deadline: Moment) async throws(HTTPFailure) -> HTTPStream {
-        try await trying { connections in
+        try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
                 let answer = try await connections.perform(request, by: ioDeadline(deadline), maximumBody: nil)
                 return .success(HTTPStream(answer, request.target, connections))
@@ -106,32 +106,32 @@ package final class HTTPTransport: Sendable {
 
     /// Closes all connections. Running requests fail.
     package func shutdown() async {
-        let all = choice.withLock { [$0.proven, $0.candidate].compactMap(\.self) }
+        let all = pools.withLock { [$0.verified, $0.candidate].compactMap(\.self) }
         for connections in all { connections.close() }
     }
 
     /// Uses the newest certificates, and falls back to the previous ones if the request fails.
-    private func trying<Value: Sendable>(
-        _ ask: (ClientConnections) async -> Result<Value, HTTPFailure>
+    private func withCertificateFallback<Value: Sendable>(
+        _ attempt: (HTTPConnectionPool) async -> Result<Value, HTTPFailure>
     ) async -> Result<Value, HTTPFailure> {
         renewIfDue()
-        let connections = choice.withLock { $0.next }
-        let result = await ask(connections)
+        let connections = pools.withLock { $0.next }
+        let result = await attempt(connections)
         guard case .failure(let failure) = result else {
-            choice.withLock { $0.worked(connections) }
+            pools.withLock { $0.recordSuccess(connections) }
             return result
         }
-        guard let older = choice.withLock({ $0.failed(connections) }) else { return result }
+        guard let older = pools.withLock({ $0.recordFailure(connections) }) else { return result }
         logger?.warning("renewed certificates don't get through, the old ones are used for now: \(failure)")
-        return failure.wasNotSent ? await ask(older) : result
+        return failure.wasNotSent ? await attempt(older) : result
     }
 
     /// Adds the reason why a certificate was rejected.
     private func explained(_ failure: HTTPFailure, _ request: HTTPRequest) async -> HTTPFailure {
-        guard case .tls(let text) = failure, text.contains(TLSWords.certificateRefused),
-            let reason = await ShownCertificate.complaint(request.url, addresses: addresses, at: time.wallTime)
+        guard case .tls(let text) = failure, text.contains(TLSErrorMessages.certificateRefused),
+            let reason = await ServerCertificateInspector.rejectionReason(request.url, addresses: addresses, at: time.wallTime)
         else { return failure }
-        return .tls("\(request.target): \(reason) (\(TLSWords.certificateRefused))")
+        return .tls("\(request.target): \(reason) (\(TLSErrorMessages.certificateRefused))")
     }
 
     private func ioDeadline(_ deadline: Moment) -> NIODeadline {
@@ -144,30 +144,30 @@ package final class HTTPTransport: Sendable {
 package struct HTTPStream: Sendable {
     package let status: Int
     package let headers: [(name: String, value: String)]
-    private let body: ArrivingBody?
+    private let body: StreamingBody?
     private let target: String
     /// Keeps the pool open until the body has ended.
-    private let connections: ClientConnections
+    private let connections: HTTPConnectionPool
 
-    fileprivate init(_ answer: Exchange.Answer, _ target: String, _ connections: ClientConnections) {
-        (status, headers, body) = (answer.whole.status, answer.whole.headers, answer.rest)
+    fileprivate init(_ answer: Exchange.Response, _ target: String, _ connections: HTTPConnectionPool) {
+        (status, headers, body) = (answer.buffered.status, answer.buffered.headers, answer.streamingBody)
         (self.target, self.connections) = (target, connections)
     }
 
-    package func header(_ name: String) -> String? { HTTPAnswer(status: status, headers: headers).header(name) }
+    package func header(_ name: String) -> String? { HTTPClientResponse(status: status, headers: headers).header(name) }
 
     /// Closes the connection, which ends ``forEach(_:)``.
     package func close() { body?.close() }
 
     /// Passes body chunks to the closure as they arrive, until the body ends, the task is cancelled or the closure
     /// returns false. Call it only once. The connection is closed if it returns before the end of the body.
-    package func forEach(_ take: ([UInt8]) async -> Bool) async throws(HTTPFailure) {
+    package func forEach(_ handle: ([UInt8]) async -> Bool) async throws(HTTPFailure) {
         guard let body else { return }
         defer { body.close() }
         do {
-            for try await piece in body.pieces {
-                body.took(piece.count)
-                if !(await take(piece)) { return }
+            for try await piece in body.chunks {
+                body.recordConsumed(piece.count)
+                if !(await handle(piece)) { return }
             }
         } catch { throw HTTPFailure(error, target: target) }
         if Task.isCancelled { throw .timedOut("\(target): cancelled") }

@@ -41,7 +41,7 @@ package final class HostCache: Sendable {
             entries = entries.filter { $0.value.running != nil || $0.value.expiry > now }
             let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
             let lookup = Lookup(start: now, result: promise.futureResult, previous: entries[host]?.addresses ?? [])
-            let code = OwnThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
+            let code = DedicatedThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
             if code == 0 { entries[host, default: Entry()].running = lookup } else { promise.succeed(lookup.previous) }
             return lookup
         }

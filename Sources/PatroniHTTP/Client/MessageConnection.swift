@@ -16,7 +16,7 @@ package final class MessageConnector: Sendable {
     }
 
     private let settings: ClientTLSSettings?
-    private let known = Mutex<Certificates?>(nil)
+    private let cachedCertificates = Mutex<Certificates?>(nil)
 
     /// If `tls` is nil, connections are unencrypted. Throws if a certificate or key is unusable.
     package init(tls: ClientTLSSettings?) throws(HTTPFailure) {
@@ -53,11 +53,11 @@ package final class MessageConnector: Sendable {
     private func context() throws(HTTPFailure) -> NIOSSLContext? {
         guard let settings else { return nil }
         let stamps = FileStamp.all(settings.files)
-        let last = known.withLock { $0 }
+        let last = cachedCertificates.withLock { $0 }
         if let last, last.stamps == stamps { return last.context }
         do {
             let context = try NIOSSLContext(configuration: TLSConfiguration(settings))
-            known.withLock { $0 = Certificates(stamps: stamps, context: context) }
+            cachedCertificates.withLock { $0 = Certificates(stamps: stamps, context: context) }
             return context
         } catch {
             // The files are probably being replaced, so keep using the previous certificate.
@@ -88,14 +88,14 @@ private final class MessageReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let endpoint: Endpoint
-    private let take: @Sendable (Result<[UInt8], HTTPFailure>) -> Void
+    private let onMessage: @Sendable (Result<[UInt8], HTTPFailure>) -> Void
     private var buffer = ByteBuffer()
     private var failure: HTTPFailure?
     private static let limit: UInt32 = 64 << 20
 
-    init(_ endpoint: Endpoint, _ take: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void) {
+    init(_ endpoint: Endpoint, _ onMessage: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void) {
         self.endpoint = endpoint
-        self.take = take
+        self.onMessage = onMessage
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -108,7 +108,7 @@ private final class MessageReader: ChannelInboundHandler {
             }
             guard buffer.readableBytes >= 4 + Int(length) else { break }
             buffer.moveReaderIndex(forwardBy: 4)
-            take(.success(buffer.readBytes(length: Int(length)) ?? []))
+            onMessage(.success(buffer.readBytes(length: Int(length)) ?? []))
         }
         buffer.discardReadBytes()
     }
@@ -119,6 +119,6 @@ private final class MessageReader: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        take(.failure(failure ?? .broken("\(endpoint): the connection was closed")))
+        onMessage(.failure(failure ?? .broken("\(endpoint): the connection was closed")))
     }
 }

@@ -9,9 +9,9 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-enum TLSWords {
+enum TLSErrorMessages {
     /// Substrings of NIOSSL error messages, with their explanations.
-    private static let known = [
+    private static let explanations = [
         (certificateRefused, "its certificate is not accepted"),
         ("ALERT_CERTIFICATE_EXPIRED", "it refuses our certificate, which has expired"),
         ("ALERT_UNKNOWN_CA", "it refuses our certificate, and does not know who signed it"),
@@ -24,27 +24,27 @@ enum TLSWords {
     /// Returns an explanation that includes the original error code, so that administrators can search for it.
     static func explain(_ error: any Error) -> String {
         let text = "\(error)"
-        guard let (word, meaning) = known.first(where: { text.contains($0.0) }) else { return "TLS failed: \(text)" }
+        guard let (word, meaning) = explanations.first(where: { text.contains($0.0) }) else { return "TLS failed: \(text)" }
         return "\(meaning) (\(word))"
     }
 }
 
 /// Retrieves the certificate that a server presents, regardless of its issuer.
-enum ShownCertificate {
+enum ServerCertificateInspector {
     /// Returns why the certificate was rejected, or nil if it could not be retrieved.
-    static func complaint(_ url: String, addresses: [String: String], at now: WallTime) async -> String? {
+    static func rejectionReason(_ url: String, addresses: [String: String], at now: WallTime) async -> String? {
         guard let scheme = url.firstRange(of: "://"), url[..<scheme.lowerBound] == "https",
             let place = url[scheme.upperBound...].split(separator: "/").first?.split(separator: "@").last,
             let (host, port) = Endpoint.split(String(place), defaultPort: 443),
-            let certificate = await look(at: addresses[host] ?? host, port, name: host)
+            let certificate = await fetchCertificate(from: addresses[host] ?? host, port, name: host)
         else { return nil }
-        if let problem = CertificateLife(certificate).problem(at: now), !CertificateLife(certificate).isGood(at: now) {
+        if let problem = CertificateValidity(certificate).problem(at: now), !CertificateValidity(certificate).isValid(at: now) {
             return "its certificate \(problem)"
         }
         return "its certificate is not signed by a trusted authority: is the CA certificate the right one?"
     }
 
-    private static func look(at host: String, _ port: Int, name: String) async -> NIOSSLCertificate? {
+    private static func fetchCertificate(from host: String, _ port: Int, name: String) async -> NIOSSLCertificate? {
         let loop = PatroniEventLoop.shared.next()
         let found = loop.makePromise(of: NIOSSLCertificate?.self)
         let limit = loop.scheduleTask(in: .seconds(2)) { found.succeed(nil) }

@@ -4,7 +4,7 @@ import NIOCore
 
 /// Adds the carriage returns that the parser requires to the first request head of a connection. If the first line
 /// already ends with CRLF, all data passes through unchanged.
-final class BareLineFeeds: ChannelInboundHandler {
+final class LineEndingNormalizer: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
@@ -12,37 +12,37 @@ final class BareLineFeeds: ChannelInboundHandler {
         case firstLine
         case head
         /// The head is complete, and the remaining data passes through unchanged.
-        case over
+        case passThrough
     }
 
     private var phase = Phase.firstLine
-    private var last: UInt8 = 0
+    private var previousByte: UInt8 = 0
     private var isLineEmpty = true
 
     private static let lineFeed = UInt8(ascii: "\n")
     private static let carriageReturn = UInt8(ascii: "\r")
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if case .over = phase { return context.fireChannelRead(data) }
+        if case .passThrough = phase { return context.fireChannelRead(data) }
         var buffer = Self.unwrapInboundIn(data)
         if case .firstLine = phase, let end = buffer.readableBytesView.firstIndex(of: Self.lineFeed) {
-            let before = end == buffer.readerIndex ? last : buffer.readableBytesView[end - 1]
-            if before == Self.carriageReturn { phase = .over }
+            let before = end == buffer.readerIndex ? previousByte : buffer.readableBytesView[end - 1]
+            if before == Self.carriageReturn { phase = .passThrough }
         }
-        if case .over = phase { return context.fireChannelRead(data) }
-        var mended = context.channel.allocator.buffer(capacity: buffer.readableBytes + 64)
-        while phase != .over, let byte = buffer.readInteger(as: UInt8.self) {
+        if case .passThrough = phase { return context.fireChannelRead(data) }
+        var normalized = context.channel.allocator.buffer(capacity: buffer.readableBytes + 64)
+        while phase != .passThrough, let byte = buffer.readInteger(as: UInt8.self) {
             if byte == Self.lineFeed {
-                if last != Self.carriageReturn { mended.writeInteger(Self.carriageReturn) }
-                phase = isLineEmpty && phase == .head ? .over : .head
+                if previousByte != Self.carriageReturn { normalized.writeInteger(Self.carriageReturn) }
+                phase = isLineEmpty && phase == .head ? .passThrough : .head
                 isLineEmpty = true
             } else if byte != Self.carriageReturn {
                 isLineEmpty = false
             }
-            mended.writeInteger(byte)
-            last = byte
+            normalized.writeInteger(byte)
+            previousByte = byte
         }
-        mended.writeBuffer(&buffer)
-        context.fireChannelRead(Self.wrapInboundOut(mended))
+        normalized.writeBuffer(&buffer)
+        context.fireChannelRead(Self.wrapInboundOut(normalized))
     }
 }

@@ -6,7 +6,7 @@ import PatroniSupport
 import Synchronization
 
 /// The event that a connection receives when it has exceeded the timeout of its state.
-struct TimeIsUp: Sendable {}
+struct ConnectionTimeoutEvent: Sendable {}
 
 /// One table and one timer for all connections. With a timer per connection, the cost of each request would grow with
 /// the number of connections.
@@ -14,42 +14,42 @@ final class ConnectionTable: Sendable {
     private struct Entry {
         let channel: any Channel
         /// The sequence number at which the connection became idle, or nil while a request is being served.
-        var silentSince: UInt64?
+        var idleSince: UInt64?
         var deadline: Moment
     }
 
     private struct Table {
         var entries: [ObjectIdentifier: Entry] = [:]
-        var clock: UInt64 = 0
-        var isWatched = false
+        var sequenceNumber: UInt64 = 0
+        var isTimerRunning = false
     }
 
     private let table = Mutex(Table())
 
     var count: Int { table.withLock { $0.entries.count } }
     var channels: [any Channel] { table.withLock { $0.entries.values.map(\.channel) } }
-    var silentChannels: [any Channel] {
-        table.withLock { $0.entries.values.filter { $0.silentSince != nil }.map(\.channel) }
+    var idleChannels: [any Channel] {
+        table.withLock { $0.entries.values.filter { $0.idleSince != nil }.map(\.channel) }
     }
 
     /// Admits a new connection. At the limit, the connections that have been idle longest are closed, several at a time
     /// because finding them is expensive. Returns false if all connections are busy.
     func admit(_ channel: any Channel, limit: Int, until deadline: Moment) -> Bool {
-        let (isAdmitted, leaving) = table.withLock { table -> (Bool, [any Channel]) in
-            var leaving: [any Channel] = []
+        let (isAdmitted, evicted) = table.withLock { table -> (Bool, [any Channel]) in
+            var evicted: [any Channel] = []
             if table.entries.count >= limit {
-                let silent = table.entries.compactMap { entry in entry.value.silentSince.map { ($0, entry.key) } }
+                let silent = table.entries.compactMap { entry in entry.value.idleSince.map { ($0, entry.key) } }
                 if silent.isEmpty { return (false, []) }
                 for (_, key) in silent.sorted(by: { $0.0 < $1.0 }).prefix(max(1, limit / 64)) {
-                    if let entry = table.entries.removeValue(forKey: key) { leaving.append(entry.channel) }
+                    if let entry = table.entries.removeValue(forKey: key) { evicted.append(entry.channel) }
                 }
             }
-            table.clock += 1
+            table.sequenceNumber += 1
             table.entries[ObjectIdentifier(channel)] = Entry(
-                channel: channel, silentSince: table.clock, deadline: deadline)
-            return (true, leaving)
+                channel: channel, idleSince: table.sequenceNumber, deadline: deadline)
+            return (true, evicted)
         }
-        for channel in leaving { channel.close(promise: nil) }
+        for channel in evicted { channel.close(promise: nil) }
         return isAdmitted
     }
 
@@ -58,14 +58,14 @@ final class ConnectionTable: Sendable {
     }
 
     /// Records that the connection entered another state, in which it can stay until `deadline`.
-    func move(_ channel: any Channel, isSilent: Bool, until deadline: Moment) {
+    func update(_ channel: any Channel, isIdle: Bool, until deadline: Moment) {
         table.withLock { table in
             guard let place = table.entries.index(forKey: ObjectIdentifier(channel)) else { return }
-            table.clock += 1
+            table.sequenceNumber += 1
             // An idle connection keeps its position in the eviction order until a complete request has arrived. Partial
             // data does not count.
-            let since = isSilent ? table.entries.values[place].silentSince ?? table.clock : nil
-            table.entries.values[place].silentSince = since
+            let since = isIdle ? table.entries.values[place].idleSince ?? table.sequenceNumber : nil
+            table.entries.values[place].idleSince = since
             table.entries.values[place].deadline = deadline
         }
     }
@@ -75,23 +75,23 @@ final class ConnectionTable: Sendable {
     private static let interval: Duration = .milliseconds(200)
 
     /// Starts checking all connections for timeouts several times per second, for as long as there are any.
-    func watch(on loop: any EventLoop, _ time: any TimeSource) {
+    func startTimer(on loop: any EventLoop, _ time: any TimeSource) {
         let isFirst = table.withLock { table in
-            defer { table.isWatched = true }
-            return !table.isWatched
+            defer { table.isTimerRunning = true }
+            return !table.isTimerRunning
         }
-        if isFirst { lookLater(loop, time) }
+        if isFirst { scheduleTimeoutCheck(loop, time) }
     }
 
-    private func lookLater(_ loop: any EventLoop, _ time: any TimeSource) {
+    private func scheduleTimeoutCheck(_ loop: any EventLoop, _ time: any TimeSource) {
         loop.scheduleTask(in: .nanoseconds(Self.interval.inNanoseconds)) { [self] in
             let now = time.now
-            let (late, goesOn) = table.withLock { table in
-                table.isWatched = !table.entries.isEmpty
-                return (table.entries.values.filter { $0.deadline <= now }.map(\.channel), table.isWatched)
+            let (late, shouldContinue) = table.withLock { table in
+                table.isTimerRunning = !table.entries.isEmpty
+                return (table.entries.values.filter { $0.deadline <= now }.map(\.channel), table.isTimerRunning)
             }
-            for channel in late { channel.pipeline.fireUserInboundEventTriggered(TimeIsUp()) }
-            if goesOn { lookLater(loop, time) }
+            for channel in late { channel.pipeline.fireUserInboundEventTriggered(ConnectionTimeoutEvent()) }
+            if shouldContinue { scheduleTimeoutCheck(loop, time) }
         }
     }
 }

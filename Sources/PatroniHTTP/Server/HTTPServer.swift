@@ -22,16 +22,16 @@ package actor HTTPServer {
     private var options: ServerOptions?
     /// The task that periodically checks the certificate files.
     private var renewal: Task<Void, Never>?
-    private let renewalPause: Duration
+    private let fileCheckInterval: Duration
 
     package init(
         handler: any RequestHandler, log: Logger, time: any TimeSource = SystemTime(),
-        lookingEvery pause: Duration = .seconds(10)
+        checkingFilesEvery pause: Duration = .seconds(10)
     ) {
         state = ServerState(handler: handler, time: time)
         self.log = log
         self.time = time
-        renewalPause = pause
+        fileCheckInterval = pause
     }
 
     deinit { renewal?.cancel() }
@@ -64,35 +64,35 @@ package actor HTTPServer {
         state.setStopping(false)
         renewal?.cancel()
         guard new.tls != nil else { return }
-        renewal = Task { [weak self, time, renewalPause] in
+        renewal = Task { [weak self, time, fileCheckInterval] in
             var seen = stamps
             while !Task.isCancelled {
-                await time.sleep(until: time.now + renewalPause)
+                await time.sleep(until: time.now + fileCheckInterval)
                 guard let self, !Task.isCancelled else { return }
-                seen = await renew(ifNot: seen)
+                seen = await reloadCertificates(ifChangedFrom: seen)
             }
         }
     }
 
     /// Reloads the certificates if their files have changed, because cert-manager and the kubelet replace them without
     /// notice. Returns the current state of the files.
-    private func renew(ifNot seen: [FileStamp?]) async -> [FileStamp?] {
+    private func reloadCertificates(ifChangedFrom seen: [FileStamp?]) async -> [FileStamp?] {
         guard let before = options else { return seen }
-        let now = await Self.stamps(before)
+        let current = await Self.stamps(before)
         // The settings might have changed during the await. There is no further suspension point, so they cannot change
         // again.
-        guard now != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else { return now }
+        guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else { return current }
         do throws(ServerFailure) {
             settings.tls = try ServerTLS(tls)
             state.use(settings)
         } catch {
             log.warning("the renewed certificate can't be used yet, the old one stays: \(error)")
         }
-        return now
+        return current
     }
 
     private static func stamps(_ options: ServerOptions) async -> [FileStamp?] {
-        let files = options.tls.map { [$0.identity.certificateFile, $0.identity.keyFile, $0.clientAuthorities] } ?? []
+        let files = options.tls.map { [$0.identity.certificateFile, $0.identity.keyFile, $0.clientCAFile] } ?? []
         return await offPool { FileStamp.all(files.compactMap(\.self)) }
     }
 
@@ -102,7 +102,7 @@ package actor HTTPServer {
         state.setStopping(true)
         if let listener { try? await listener.close() }
         listener = nil
-        for channel in state.connections.silentChannels { channel.close(promise: nil) }
+        for channel in state.connections.idleChannels { channel.close(promise: nil) }
         while state.connections.count > 0, time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(10)))
         }
@@ -178,15 +178,15 @@ package actor HTTPServer {
 
     /// The number of file descriptors reserved for purposes other than clients: logs, the DCS, PostgreSQL and child
     /// processes.
-    private static let ownFiles = 256
+    private static let reservedDescriptors = 256
 
     private static func prepare(_ channel: any Channel, _ state: ServerState) throws {
         guard let settings = state.settings else { throw ChannelError.eof }
-        let limit = min(settings.limits.connections, max(OpenFiles.limit - Self.ownFiles, 64))
+        let limit = min(settings.limits.connections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
         guard state.connections.admit(channel, limit: limit, until: state.time.now + settings.limits.headTimeout) else {
             throw ChannelError.eof
         }
-        state.connections.watch(on: channel.eventLoop, state.time)
+        state.connections.startTimer(on: channel.eventLoop, state.time)
         channel.closeFuture.whenComplete { _ in state.connections.remove(channel) }
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
@@ -196,7 +196,7 @@ package actor HTTPServer {
         limits.maxHeaderFieldSize = settings.limits.head
         limits.maxHeaderListSize = settings.limits.head
         limits.maxHeaderFieldCount = 100
-        try pipeline.addHandler(BareLineFeeds())
+        try pipeline.addHandler(LineEndingNormalizer())
         try pipeline.addHandler(
             ByteToMessageHandler(HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: limits)))
         var client = channel.remoteAddress?.ipAddress ?? "unknown"

@@ -50,7 +50,7 @@ package struct IPNetwork: Sendable, Hashable {
             if let bits = Int(parts[1]), (0...address.bytes.count * 8).contains(bits) {
                 prefix = bits
             } else if let mask = IPAddress(String(parts[1])), mask.bytes.count == address.bytes.count,
-                let bits = Self.length(mask.bytes)
+                let bits = Self.prefixLength(mask.bytes)
             {
                 prefix = bits
             } else {
@@ -71,7 +71,7 @@ package struct IPNetwork: Sendable, Hashable {
         return true
     }
 
-    private static func length(_ mask: [UInt8]) -> Int? {
+    private static func prefixLength(_ mask: [UInt8]) -> Int? {
         let ones = mask.reduce(0) { $0 + $1.nonzeroBitCount }
         let isContiguous = mask.enumerated().allSatisfy { index, byte in
             byte == UInt8(truncatingIfNeeded: 0xFF00 >> max(0, min(8, ones - index * 8)))

@@ -30,12 +30,12 @@ final class ServerConnection: ChannelDuplexHandler {
         /// A streaming response is being sent, and input is discarded.
         case streaming(Task<Void, Never>)
         /// The last response has been written, and further input is discarded.
-        case leaving
+        case closing
     }
 
     private enum Arrival {
         case part(HTTPServerRequestPart)
-        case nonsense(status: Int)
+        case malformed(status: Int)
     }
 
     private let server: ServerState
@@ -45,8 +45,8 @@ final class ServerConnection: ChannelDuplexHandler {
     private var phase = Phase.waiting
     private var pending = CircularBuffer<Arrival>()
     private var isPumping = false
-    private var isReadHeld = false
-    private var hasClientLeft = false
+    private var isReadDeferred = false
+    private var hasClientClosedInput = false
 
     init(server: ServerState, settings: ServerState.Settings, clientAddress: String) {
         self.server = server
@@ -59,14 +59,14 @@ final class ServerConnection: ChannelDuplexHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         if case .streaming(let task) = phase { task.cancel() }
-        phase = .leaving
+        phase = .closing
         pending.removeAll()
         context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch phase {
-        case .leaving, .streaming: return
+        case .closing, .streaming: return
         case .waiting, .reading, .answering: break
         }
         pending.append(.part(Self.unwrapInboundIn(data)))
@@ -74,21 +74,21 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        if case .answering = phase { isReadHeld = true } else { context.read() }
+        if case .answering = phase { isReadDeferred = true } else { context.read() }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is TimeIsUp {
+        if event is ConnectionTimeoutEvent {
             // Only a client that was sending a body receives an error response. The others have no request in progress.
             if case .reading = phase { refuse(408, context) } else { context.close(promise: nil) }
             return
         }
         if let event = event as? ChannelEvent, event == .inputClosed {
-            hasClientLeft = true
+            hasClientClosedInput = true
             switch phase {
             case .answering: break
             case .waiting where !pending.isEmpty: break
-            case .waiting, .reading, .streaming, .leaving: context.close(promise: nil)
+            case .waiting, .reading, .streaming, .closing: context.close(promise: nil)
             }
         }
         context.fireUserInboundEventTriggered(event)
@@ -100,8 +100,8 @@ final class ServerConnection: ChannelDuplexHandler {
             context.close(promise: nil)
             return
         }
-        if case .leaving = phase { return }
-        pending.append(.nonsense(status: Self.status(of: error)))
+        if case .closing = phase { return }
+        pending.append(.malformed(status: Self.status(of: error)))
         pump(context)
     }
 
@@ -117,7 +117,7 @@ final class ServerConnection: ChannelDuplexHandler {
         while true {
             switch phase {
             case .answering, .streaming: return
-            case .leaving:
+            case .closing:
                 pending.removeAll()
                 return
             case .waiting, .reading: break
@@ -127,7 +127,7 @@ final class ServerConnection: ChannelDuplexHandler {
             case .part(.head(let head)): begin(head, context)
             case .part(.body(let piece)): add(piece, context)
             case .part(.end): complete(context)
-            case .nonsense(let status): refuse(status, context)
+            case .malformed(let status): refuse(status, context)
             }
         }
     }
@@ -136,7 +136,7 @@ final class ServerConnection: ChannelDuplexHandler {
         phase = .reading(Incoming(head: head, started: server.time.now))
         let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
         if declared > settings.limits.body { return refuse(413, context) }
-        move(context, isSilent: true, settings.limits.bodyTimeout)
+        setTimeout(context, isIdle: true, settings.limits.bodyTimeout)
         if Self.isHTTP11(head), head.headers.first(name: "expect")?.lowercased() == "100-continue" {
             write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8), context, promise: nil)
         }
@@ -158,11 +158,11 @@ final class ServerConnection: ChannelDuplexHandler {
             method: incoming.head.method.rawValue, target: incoming.head.uri,
             headers: incoming.head.headers.map { ($0.name, $0.value) }, body: Array(incoming.body.readableBytesView),
             clientAddress: clientAddress, isTLS: isTLS, hasClientCertificate: certificate != nil)
-        if let response = server.handler.answer(request) {
+        if let response = server.handler.immediateResponse(to: request) {
             finish(response, incoming, context)
             return
         }
-        move(context, isSilent: false, Self.noHurry)
+        setTimeout(context, isIdle: false, Self.unlimitedTimeout)
         let handler = server.handler
         let promise = context.eventLoop.makePromise(of: ServerResponse.self)
         promise.completeWithTask { await handler.respond(request) }
@@ -182,21 +182,21 @@ final class ServerConnection: ChannelDuplexHandler {
         if head.method == .HEAD { response.shape = .bareStatus }
         // Only an HTTP/1.1 client can distinguish a bare status from the start of a longer response.
         let canKeep = response.shape == .full || response.shape == .bareStatus && Self.isHTTP11(head)
-        let keeps =
-            head.isKeepAlive && canKeep && response.stream == nil && !hasClientLeft && !server.isStopping
+        let keepsAlive =
+            head.isKeepAlive && canKeep && response.stream == nil && !hasClientClosedInput && !server.isStopping
         let bytes = settings.writer.bytes(
-            response, isHTTP11: Self.isHTTP11(head), closes: !keeps && Self.isHTTP11(head),
+            response, isHTTP11: Self.isHTTP11(head), closes: !keepsAlive && Self.isHTTP11(head),
             date: server.time.wallTime)
         if let stream = response.stream {
             return send(stream, after: bytes, waitsForClient: response.waitsForClient, context)
         }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { result in
-            guard case .success = result, keeps else { return self.leave(context) }
+            guard case .success = result, keepsAlive else { return self.closeConnection(context) }
             self.waitForNext(context)
         }
-        move(context, isSilent: false, settings.limits.writeTimeout)
-        if !keeps, !isTLS { holdUntilClosed(context) }
+        setTimeout(context, isIdle: false, settings.limits.writeTimeout)
+        if !keepsAlive, !isTLS { corkUntilClosed(context) }
         write(bytes, context, promise: promise)
         settings.log.debug(
             """
@@ -208,7 +208,7 @@ final class ServerConnection: ChannelDuplexHandler {
 
     /// Corks the socket, so that the end of the response and the close are sent in one packet, which saves CPU time.
     /// This is not done with TLS, whose shutdown waits for a client that would still be waiting for the response.
-    private func holdUntilClosed(_ context: ChannelHandlerContext) {
+    private func corkUntilClosed(_ context: ChannelHandlerContext) {
         try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
     }
 
@@ -218,7 +218,7 @@ final class ServerConnection: ChannelDuplexHandler {
         _ stream: AsyncStream<[UInt8]>, after head: [UInt8], waitsForClient: Bool, _ context: ChannelHandlerContext
     ) {
         let channel = context.channel
-        move(context, isSilent: true, Self.noHurry)
+        setTimeout(context, isIdle: true, Self.unlimitedTimeout)
         write(head, context, promise: nil)
         phase = .streaming(
             Task {
@@ -234,7 +234,7 @@ final class ServerConnection: ChannelDuplexHandler {
                 channel.close(promise: nil)
             })
         pending.removeAll()
-        if isReadHeld { resumeReading(context) }
+        if isReadDeferred { resumeReading(context) }
     }
 
     private static func isHTTP11(_ head: HTTPRequestHead) -> Bool {
@@ -249,44 +249,44 @@ final class ServerConnection: ChannelDuplexHandler {
     private func waitForNext(_ context: ChannelHandlerContext) {
         guard case .answering = phase else { return }
         phase = .waiting
-        move(context, isSilent: true, settings.limits.idleTimeout)
+        setTimeout(context, isIdle: true, settings.limits.idleTimeout)
         pump(context)
-        if isReadHeld, case .waiting = phase { resumeReading(context) }
-        if isReadHeld, case .reading = phase { resumeReading(context) }
-        if hasClientLeft, case .waiting = phase { context.close(promise: nil) }
+        if isReadDeferred, case .waiting = phase { resumeReading(context) }
+        if isReadDeferred, case .reading = phase { resumeReading(context) }
+        if hasClientClosedInput, case .waiting = phase { context.close(promise: nil) }
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
-        isReadHeld = false
+        isReadDeferred = false
         context.read()
     }
 
     /// Responds to a malformed, oversized or timed-out request with an error page, and closes the connection.
     private func refuse(_ status: Int, _ context: ChannelHandlerContext) {
-        if case .leaving = phase { return }
-        phase = .leaving
+        if case .closing = phase { return }
+        phase = .closing
         let bytes = settings.writer.bytes(
             .errorPage(status), isHTTP11: true, closes: true, date: server.time.wallTime)
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { _ in self.linger(context) }
-        move(context, isSilent: false, settings.limits.writeTimeout)
+        setTimeout(context, isIdle: false, settings.limits.writeTimeout)
         write(bytes, context, promise: promise)
     }
 
-    private func leave(_ context: ChannelHandlerContext) {
-        phase = .leaving
-        if pending.isEmpty, !isReadHeld { context.close(promise: nil) } else { linger(context) }
+    private func closeConnection(_ context: ChannelHandlerContext) {
+        phase = .closing
+        if pending.isEmpty, !isReadDeferred { context.close(promise: nil) } else { linger(context) }
     }
 
     /// Closes only the output and discards input for a short time. A full close with unread input would make the kernel
     /// reset the connection, and the client might never see the response.
     private func linger(_ context: ChannelHandlerContext) {
         guard context.channel.isActive else { return }
-        phase = .leaving
+        phase = .closing
         pending.removeAll()
-        isReadHeld = false
+        isReadDeferred = false
         context.close(mode: .output, promise: nil)
-        move(context, isSilent: true, .seconds(1))
+        setTimeout(context, isIdle: true, .seconds(1))
         context.read()
     }
 
@@ -296,9 +296,9 @@ final class ServerConnection: ChannelDuplexHandler {
 
     /// The timeout for states that have none. The request handler has its own deadlines, and a PostgreSQL restart can
     /// take hours.
-    private static let noHurry: Duration = .seconds(86_400 * 365)
+    private static let unlimitedTimeout: Duration = .seconds(86_400 * 365)
 
-    private func move(_ context: ChannelHandlerContext, isSilent: Bool, _ patience: Duration) {
-        server.connections.move(context.channel, isSilent: isSilent, until: server.time.now + patience)
+    private func setTimeout(_ context: ChannelHandlerContext, isIdle: Bool, _ timeout: Duration) {
+        server.connections.update(context.channel, isIdle: isIdle, until: server.time.now + timeout)
     }
 }

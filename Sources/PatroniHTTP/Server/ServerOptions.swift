@@ -7,7 +7,7 @@ import PatroniConfiguration
 package protocol RequestHandler: Sendable {
     /// Returns a response from memory, or nil to have ``respond(_:)`` called. It runs on the event loop and must not
     /// block.
-    func answer(_ request: ServerRequest) -> ServerResponse?
+    func immediateResponse(to request: ServerRequest) -> ServerResponse?
     /// Produces a response asynchronously. It keeps running if the client disconnects.
     func respond(_ request: ServerRequest) async -> ServerResponse
 }

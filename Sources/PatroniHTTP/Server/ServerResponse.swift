@@ -129,7 +129,7 @@ struct ResponseWriter: Sendable {
     /// The `Server` header (API-008).
     private let server: [UInt8]
     private let extraHeaders: [UInt8]
-    private let dateLine = DateLine()
+    private let dateLine = DateHeaderCache()
 
     init(serverToken: String, extraHeaders: [(name: String, value: String)]) {
         server = Self.line("Server", serverToken)
@@ -170,7 +170,7 @@ struct ResponseWriter: Sendable {
 }
 
 /// Caches the `Date` header for one second.
-final class DateLine: Sendable {
+final class DateHeaderCache: Sendable {
     private let last = Mutex<(second: Int64, line: [UInt8])>((.min, []))
 
     func bytes(_ time: WallTime) -> [UInt8] {

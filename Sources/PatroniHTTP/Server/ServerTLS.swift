@@ -19,7 +19,7 @@ struct ServerTLS: Sendable {
             // Without a configured CA, no client certificate is trusted. The system CAs are meant for servers, not for
             // clients of this API.
             configuration.trustRoots = .certificates(
-                try settings.clientAuthorities.map { file throws(TLSFileError) in
+                try settings.clientCAFile.map { file throws(TLSFileError) in
                     try TLSFiles.certificates(file, "restapi.cafile:")
                 } ?? [])
         } catch { throw .tls(error.explanation) }

@@ -11,14 +11,14 @@ enum AWSCallback {
 
     /// Returns the exit status. A failure to write tags is logged and still returns 0, whereas an unknown action is an
     /// error (TOOL-079).
-    static func status(of arguments: [String]) async -> Int32 {
+    static func run(arguments: [String]) async -> Int32 {
         guard arguments.count == 3, actions.contains(arguments[0]) else {
-            Output.complain("Usage: patroni_aws \(actions.sorted().joined(separator: "|")) ROLE CLUSTER")
+            Output.printError("Usage: patroni_aws \(actions.sorted().joined(separator: "|")) ROLE CLUSTER")
             return 1
         }
         let logger = Logger(label: "patroni_aws")
-        do throws(InstanceIdentity.Unknown) {
-            let instance = try await InstanceIdentity.ask()
+        do throws(InstanceIdentity.LookupError) {
+            let instance = try await InstanceIdentity.fetch()
             await AWSTags(instance: instance, role: arguments[1], cluster: arguments[2], logger: logger).write()
         } catch { logger.error("\(error)") }
         return 0

@@ -10,7 +10,7 @@ struct AWSTags: Sendable {
     let cluster: String
     let logger: Logger
     /// The executable, which is looked up in PATH.
-    var program = "aws"
+    var executable = "aws"
 
     func write() async {
         do throws(Failure) {
@@ -56,13 +56,13 @@ struct AWSTags: Sendable {
         while true {
             let result: ProgramResult
             do throws(ProgramError) {
-                result = try await ProgramRun([program, "ec2", "--region", instance.region] + arguments).result(by: end)
+                result = try await ProgramRun([executable, "ec2", "--region", instance.region] + arguments).result(by: end)
             } catch { throw .program(error) }
             if result.isSuccess { return result.output }
             // These statuses indicate invalid arguments or missing credentials, so a retry would fail in the same way.
-            let isFinal = [.exited(252), .exited(253)].contains(result.ending) || time.now + pause >= end
-            if isFinal { throw .refused(result.complaint) }
-            logger.info("trying again in \(pause): \(result.complaint)")
+            let isFinal = [.exited(252), .exited(253)].contains(result.termination) || time.now + pause >= end
+            if isFinal { throw .refused(result.errorSummary) }
+            logger.info("trying again in \(pause): \(result.errorSummary)")
             await time.sleep(until: time.now + pause)
             pause = min(pause * 2, .seconds(30))
         }

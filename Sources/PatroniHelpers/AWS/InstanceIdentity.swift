@@ -9,7 +9,7 @@ struct InstanceIdentity: Equatable {
     var id: String
     var region: String
 
-    struct Unknown: Error, CustomStringConvertible {
+    struct LookupError: Error, CustomStringConvertible {
         var reason: String
         var description: String {
             "no tags written: the metadata service of EC2 doesn't say which instance this is: \(reason)"
@@ -18,12 +18,12 @@ struct InstanceIdentity: Equatable {
 
     /// Queries the metadata service. Its default address is the same in all AWS regions, and the environment variable
     /// is the one that the AWS tools read.
-    static func ask(
+    static func fetch(
         _ address: String = ProcessEnvironment.read()["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254"
-    ) async throws(Unknown) -> Self {
+    ) async throws(LookupError) -> Self {
         let base = address.hasSuffix("/") ? String(address.dropLast()) : address
         let time = SystemTime()
-        let patience = Duration.seconds(2.1)
+        let timeout = Duration.seconds(2.1)
         do throws(HTTPFailure) {
             let http = try HTTPTransport()
             // Instances with the older metadata service respond without a token.
@@ -31,11 +31,11 @@ struct InstanceIdentity: Equatable {
                 HTTPRequest(
                     .put, base + "/latest/api/token", headers: [("X-aws-ec2-metadata-token-ttl-seconds", "60")],
                     body: []),
-                by: time.now + patience)
+                by: time.now + timeout)
             let headers = token.flatMap { $0.isSuccess ? [("X-aws-ec2-metadata-token", $0.text)] : nil } ?? []
             let answer = try await http.send(
                 HTTPRequest(.get, base + "/latest/dynamic/instance-identity/document", headers: headers),
-                by: time.now + patience)
+                by: time.now + timeout)
             await http.shutdown()
             let document = answer.json
             guard answer.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
@@ -43,6 +43,6 @@ struct InstanceIdentity: Equatable {
                 throw .broken("status \(answer.status)")
             }
             return Self(id: id, region: region)
-        } catch { throw Unknown(reason: "\(error)") }
+        } catch { throw LookupError(reason: "\(error)") }
     }
 }

@@ -8,13 +8,13 @@ import PatroniSupport
 /// Barman's HTTP interface.
 struct BackupAPI: Sendable {
     enum Readiness { case ready, notReady(String), unreachable(String) }
-    enum Outcome { case done, failed, noUsefulAnswer }
+    enum Outcome { case done, failed, noValidResponse }
 
     let address: String
     let http: HTTPTransport
     /// The maximum number of attempts per request. `retryDelay` is the wait between two attempts (TOOL-036).
     let attempts: Int
-    let pause: Duration
+    let retryDelay: Duration
     let logger: Logger
     private let time = SystemTime()
 
@@ -22,35 +22,35 @@ struct BackupAPI: Sendable {
     func readiness() async -> Readiness {
         do throws(HTTPFailure) {
             let answer = try await http.send(HTTPRequest(.get, url("status")), by: time.now + .seconds(30))
-            return answer.json == "OK" ? .ready : .notReady(Self.shown(answer))
+            return answer.json == "OK" ? .ready : .notReady(Self.summary(answer))
         } catch { return .unreachable("\(error)") }
     }
 
     /// Starts an operation and waits for it to finish.
-    func perform(_ operation: JSONObject, on server: String, lookingEvery pause: Duration) async -> Outcome {
-        do throws(NoUsefulAnswer) {
+    func perform(_ operation: JSONObject, on server: String, pollingEvery pause: Duration) async -> Outcome {
+        do throws(NoValidResponse) {
             let identifier = try await begin(operation, on: server)
             logger.info("operation \(identifier) of \(server) has begun")
-            return try await outcome(of: identifier, on: server, lookingEvery: pause)
+            return try await outcome(of: identifier, on: server, pollingEvery: pause)
         } catch {
             logger.error("pg-backup-api gives no useful answer: \(error)")
-            return .noUsefulAnswer
+            return .noValidResponse
         }
     }
 
-    private func begin(_ operation: JSONObject, on server: String) async throws(NoUsefulAnswer) -> String {
+    private func begin(_ operation: JSONObject, on server: String) async throws(NoValidResponse) -> String {
         let request = HTTPRequest(
             .post, url("servers/\(server)/operations"), headers: [("Content-Type", "application/json")],
             body: Array(operation.text().utf8))
-        return try await answer(to: request) { $0["operation_id"]?.string }
+        return try await sendWithRetries(request) { $0["operation_id"]?.string }
     }
 
     private func outcome(
-        of operation: String, on server: String, lookingEvery pause: Duration
-    ) async throws(NoUsefulAnswer) -> Outcome {
+        of operation: String, on server: String, pollingEvery pause: Duration
+    ) async throws(NoValidResponse) -> Outcome {
         let request = HTTPRequest(.get, url("servers/\(server)/operations/\(operation)"))
         while true {
-            let status = try await answer(to: request) { Status(rawValue: $0["status"]?.string ?? "") }
+            let status = try await sendWithRetries(request) { Status(rawValue: $0["status"]?.string ?? "") }
             switch status {
             case .done: return .done
             case .failed: return .failed
@@ -68,33 +68,33 @@ struct BackupAPI: Sendable {
 
     /// Repeats the request until `read` extracts a value from the response. A request that might have started an
     /// operation is not repeated, because two restores into one directory would corrupt it.
-    private func answer<Value>(
-        to request: HTTPRequest, _ read: (JSON) -> Value?
-    ) async throws(NoUsefulAnswer) -> Value {
-        var complaint = ""
+    private func sendWithRetries<Value>(
+        _ request: HTTPRequest, _ read: (JSON) -> Value?
+    ) async throws(NoValidResponse) -> Value {
+        var lastError = ""
         for attempt in 1...attempts {
-            if attempt > 1 { await time.sleep(until: time.now + pause) }
+            if attempt > 1 { await time.sleep(until: time.now + retryDelay) }
             do throws(HTTPFailure) {
                 let answer = try await http.send(request, by: time.now + .seconds(60))
                 if let value = answer.json.flatMap(read) { return value }
-                complaint = "\(request.url) answered \(Self.shown(answer))"
+                lastError = "\(request.url) answered \(Self.summary(answer))"
             } catch {
-                complaint = "\(error)"
+                lastError = "\(error)"
                 guard request.method == .get || error.wasNotSent else { break }
             }
-            logger.warning("attempt \(attempt) of \(attempts): \(complaint)")
+            logger.warning("attempt \(attempt) of \(attempts): \(lastError)")
         }
-        throw NoUsefulAnswer(description: complaint)
+        throw NoValidResponse(description: lastError)
     }
 
     private func url(_ path: String) -> String {
         (address.hasSuffix("/") ? String(address.dropLast()) : address) + "/" + path
     }
 
-    private static func shown(_ answer: HTTPAnswer) -> String {
+    private static func summary(_ answer: HTTPClientResponse) -> String {
         "\(answer.status) \(answer.text.prefix(300).split(whereSeparator: \.isNewline).joined(separator: " "))"
     }
 }
 
 /// None of the allowed attempts returned a usable response.
-private struct NoUsefulAnswer: Error, CustomStringConvertible { let description: String }
+private struct NoValidResponse: Error, CustomStringConvertible { let description: String }

@@ -58,7 +58,7 @@ struct BarmanCommand: ParsableCommand {
             return 1
         }
         let api = BackupAPI(
-            address: apiURL, http: http, attempts: max(1, maxRetries), pause: .seconds(max(0, retryWait)),
+            address: apiURL, http: http, attempts: max(1, maxRetries), retryDelay: .seconds(max(0, retryWait)),
             logger: logger)
         let status: Int32
         switch await api.readiness() {

@@ -20,10 +20,10 @@ struct BarmanConfigSwitch: HelperCommand {
         case standbyLeader = "standby_leader"
     }
 
-    enum Occasion: String, ExpressibleByArgument, CaseIterable {
+    enum SwitchCondition: String, ExpressibleByArgument, CaseIterable {
         case promoted, demoted, always
 
-        func fits(_ role: Role) -> Bool {
+        func matches(_ role: Role) -> Bool {
             switch self {
             case .promoted: role == .primary || role == .promoted
             case .demoted: role == .replica || role == .demoted
@@ -49,7 +49,7 @@ struct BarmanConfigSwitch: HelperCommand {
 
     /// Patroni requires this option, although its help text gives a default (TOOL-082).
     @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
-    var switchWhen = Occasion.promoted
+    var switchWhen = SwitchCondition.promoted
 
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []
 
@@ -57,9 +57,9 @@ struct BarmanConfigSwitch: HelperCommand {
         if (barmanModel != nil) == reset { throw ValidationError("give either --barman-model or --reset") }
     }
 
-    func carryOut() async -> Int32 {
+    func execute() async -> Int32 {
         await barman.withAPI { api in
-            guard switchWhen.fits(role) else {
+            guard switchWhen.matches(role) else {
                 api.logger.info("nothing to do for the role \(role.rawValue): --switch-when is \(switchWhen.rawValue)")
                 return 1
             }
@@ -69,14 +69,14 @@ struct BarmanConfigSwitch: HelperCommand {
             }
             var operation: JSONObject = ["type": "config_switch"]
             if let barmanModel { operation["model_name"] = .string(barmanModel) } else { operation["reset"] = true }
-            switch await api.perform(operation, on: barmanServer, lookingEvery: .seconds(5)) {
+            switch await api.perform(operation, on: barmanServer, pollingEvery: .seconds(5)) {
             case .done:
                 api.logger.info("Barman's configuration of \(barmanServer): \(barmanModel ?? "its own again")")
                 return 0
             case .failed:
                 api.logger.error("Barman could not change its configuration; its own log says why")
                 return 2
-            case .noUsefulAnswer: return 3
+            case .noValidResponse: return 3
             }
         }
     }

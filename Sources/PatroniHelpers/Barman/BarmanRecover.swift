@@ -30,20 +30,20 @@ struct BarmanRecover: HelperCommand {
     /// Absorbs the additional options that the agent passes to every method (TOOL-032).
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []
 
-    func carryOut() async -> Int32 {
+    func execute() async -> Int32 {
         await barman.withAPI { api in
             let operation: JSONObject = [
                 "type": "recovery", "backup_id": .string(backupID), "remote_ssh_command": .string(sshCommand),
                 "destination_directory": .string(dataDirectory),
             ]
-            switch await api.perform(operation, on: barmanServer, lookingEvery: .seconds(max(0, loopWait))) {
+            switch await api.perform(operation, on: barmanServer, pollingEvery: .seconds(max(0, loopWait))) {
             case .done:
                 api.logger.info("the backup \(backupID) of \(barmanServer) has been restored")
                 return 0
             case .failed:
                 api.logger.error("Barman could not restore the backup; its own log says why")
                 return 1
-            case .noUsefulAnswer: return 2
+            case .noValidResponse: return 2
             }
         }
     }

@@ -50,7 +50,7 @@ struct WALEBackup: Equatable {
     }
 
     /// Returns whether replaying `wal` bytes of WAL is cheaper than a base backup of the leader.
-    func isWorthIt(behind wal: Int64, megabytes: Int, percentage: Int) -> Bool {
+    func isWorthRestoring(behind wal: Int64, megabytes: Int, percentage: Int) -> Bool {
         Double(wal) < Double(megabytes) * 1_048_576
             && Double(wal) < (Double(size) * Double(percentage) / 100).rounded(.down)
     }

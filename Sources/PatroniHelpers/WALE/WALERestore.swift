@@ -10,49 +10,49 @@ import SystemPackage
 
 struct WALERestore {
     /// The exit statuses that Patroni defines (TOOL-029, TOOL-080).
-    static let later: Int32 = 1
-    static let never: Int32 = 2
+    static let retryStatus: Int32 = 1
+    static let giveUpStatus: Int32 = 2
 
     let options: WALERestoreCommand
     let logger: Logger
     let time: SystemTime
 
     /// The arguments for `envdir` that precede the WAL-E subcommand.
-    private var words: [String] {
+    private var baseArguments: [String] {
         [options.envdir, "wal-e"] + (options.usesInstanceProfile.isOn ? ["--aws-instance-profile"] : [])
     }
 
     func run() async -> Int32 {
         guard FileReading.exists(FilePath(options.envdir)) else {
             logger.error("there is no folder \(options.envdir) with WAL-E's variables")
-            return Self.never
+            return Self.giveUpStatus
         }
         let list: String
         do throws(ProgramError) {
-            let result = try await ProgramRun(["envdir"] + words + ["backup-list", "--detail", "LATEST"])
+            let result = try await ProgramRun(["envdir"] + baseArguments + ["backup-list", "--detail", "LATEST"])
                 .result(by: .distantFuture)
             guard result.isSuccess else {
-                logger.error("WAL-E can't tell its latest backup: \(result.complaint)")
-                return Self.later
+                logger.error("WAL-E can't tell its latest backup: \(result.errorSummary)")
+                return Self.retryStatus
             }
             list = result.output
         } catch {
             logger.error("\(error)")
-            return Self.never
+            return Self.giveUpStatus
         }
         let backup: WALEBackup
         do throws(WALEBackup.Problem) { backup = try WALEBackup(list: list) } catch {
             logger.warning("\(error)")
-            return error == .unreadable ? Self.later : Self.never
+            return error == .unreadable ? Self.retryStatus : Self.giveUpStatus
         }
-        guard let wal = await walWritten(since: backup.start) else { return Self.never }
+        guard let wal = await walWritten(since: backup.start) else { return Self.giveUpStatus }
         let figures = "the backup has \(backup.size) bytes, \(wal) have been written since"
         guard
-            backup.isWorthIt(
+            backup.isWorthRestoring(
                 behind: wal, megabytes: options.thresholdMegabytes, percentage: options.thresholdPercentage)
         else {
             logger.info("copying the leader is quicker: \(figures)")
-            return Self.never
+            return Self.giveUpStatus
         }
         logger.info("restoring from WAL-E: \(figures)")
         return await fetch()
@@ -67,7 +67,7 @@ struct WALERestore {
             do {
                 let connection = try await SQLConnection.open(
                     ConnectionString(typed: options.connstring), by: time.now + .seconds(30), time: time)
-                let rows = try await connection.query(Self.position, by: time.now + .seconds(30))
+                let rows = try await connection.query(Self.lsnQuery, by: time.now + .seconds(30))
                 await connection.close()
                 if let position = rows.first?.lsn("position") { return position.number - start.number }
                 logger.warning("the leader does not know its own position in the WAL")
@@ -77,7 +77,7 @@ struct WALERestore {
         return options.worksWithoutLeader.isOn ? 0 : nil
     }
 
-    private static let position = """
+    private static let lsnQuery = """
         SELECT CASE WHEN pg_catalog.pg_is_in_recovery() \
         THEN GREATEST(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()) \
         ELSE pg_catalog.pg_current_wal_lsn() END AS position
@@ -87,30 +87,30 @@ struct WALERestore {
         let status: Int32
         do throws(ProgramError) {
             let result = try await ProgramRun(
-                ["envdir"] + words + ["backup-fetch", options.datadir, "LATEST"], output: .inherited
+                ["envdir"] + baseArguments + ["backup-fetch", options.datadir, "LATEST"], output: .inherited
             ).result(by: .distantFuture)
-            switch result.ending {
+            switch result.termination {
             case .exited(let code): status = code
             case .signalled(let signal): status = 128 + signal
             }
         } catch {
             logger.error("\(error)")
-            return Self.later
+            return Self.retryStatus
         }
         guard status == 0 else {
             logger.error("WAL-E could not fetch the backup: exit status \(status)")
             return status
         }
-        do throws(FileError) { try mendWALFolder() } catch {
+        do throws(FileError) { try repairWALDirectory() } catch {
             logger.error("\(error)")
-            return Self.never
+            return Self.giveUpStatus
         }
         return 0
     }
 
     /// Replaces a `pg_wal` symlink whose target does not exist, because the backup might come from a host with a
     /// separate WAL disk.
-    private func mendWALFolder() throws(FileError) {
+    private func repairWALDirectory() throws(FileError) {
         let path = FilePath(options.datadir).appending("pg_wal")
         if try FileReading.kind(path) != nil { return }
         if try FileReading.kind(path, followsLinks: false) == .link { try DurableFile.remove(path) }

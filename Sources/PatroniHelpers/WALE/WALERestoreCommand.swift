@@ -43,7 +43,7 @@ struct WALERestoreCommand: HelperCommand {
         var isOn = false
         init() {}
         init?(argument: String) {
-            guard let value = Tags.truth(.string(argument)) else { return nil }
+            guard let value = Tags.parseBoolean(.string(argument)) else { return nil }
             isOn = value
         }
         var defaultValueDescription: String { isOn ? "1" : "0" }
@@ -53,12 +53,12 @@ struct WALERestoreCommand: HelperCommand {
         if retries < 0 { throw ValidationError("--retries can't be less than 0") }
     }
 
-    func carryOut() async -> Int32 {
+    func execute() async -> Int32 {
         let time = SystemTime()
         let restore = WALERestore(options: self, logger: Logger(label: "patroni_wale_restore"), time: time)
-        var status = WALERestore.later
+        var status = WALERestore.retryStatus
         // Only a failure of WAL-E itself is retried (TOOL-030).
-        for attempt in 0...retries where status == WALERestore.later {
+        for attempt in 0...retries where status == WALERestore.retryStatus {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
             status = await restore.run()
         }

@@ -13,7 +13,7 @@ struct LoopComponents {
     let cycle: CycleLayer
     let control: ControlLayer
 
-    init(ports: AgentPorts, configuration: ConfigurationKeeper, wakeUp: WakeUpSignal) {
+    init(ports: AgentPorts, configuration: LayeredConfiguration, wakeUp: WakeUpSignal) {
         state = StateLayer(ports: ports, configuration: configuration, wakeUp: wakeUp)
         status = StatusLayer(ports: ports, state: state)
         leadership = LeadershipLayer(ports: ports, state: state, status: status)

@@ -20,7 +20,7 @@ struct StateLayer {
     let syncPlanner: SyncPlanner
     let heartbeatFailures: HeartbeatFailures
 
-    init(ports: AgentPorts, configuration: ConfigurationKeeper, wakeUp: WakeUpSignal) {
+    init(ports: AgentPorts, configuration: LayeredConfiguration, wakeUp: WakeUpSignal) {
         self.wakeUp = wakeUp
         config = ActiveConfiguration(keeper: configuration, host: ports.host, time: ports.time, log: ports.logger)
         cluster = ClusterCache()

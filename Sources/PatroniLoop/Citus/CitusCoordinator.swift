@@ -18,13 +18,13 @@ final class CitusCoordinator {
     private let postgres: PostgresStateCache
     private let jobs: JobStatus
     private let lease: LeaseStatus
-    private let citus: CitusPart?
+    private let citus: CitusDependencies?
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
-        citus: CitusPart?,
+        citus: CitusDependencies?,
         time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -43,7 +43,7 @@ final class CitusCoordinator {
     func reconcileNodes(isolation: isolated any Actor = #isolation) {
         guard let citus, let nodes = citus.nodes else { return }
         let isPrimary = lease.isValid && postgres.status.isPrimary && jobs.isIdle
-        if managesNodes, !isPrimary { Task { await nodes.forget() } }
+        if managesNodes, !isPrimary { Task { await nodes.reset() } }
         managesNodes = isPrimary
         guard !isReconciling else { return }
         isReconciling = true
@@ -51,13 +51,13 @@ final class CitusCoordinator {
         Task {
             _ = isolation
             defer { isReconciling = false }
-            do throws(StoreFailure) {
+            do throws(DCSError) {
                 let groups = try await citus.groups.readGroups(by: deadline)
                 workerMembers = groups.filter { $0.key != citus.group }.flatMap(\.value.members)
                 guard managesNodes, let own = groups[citus.group] else { return }
                 let coordinator = CitusTopology(group: citus.group, own, leader: me)
-                await nodes.compare(
-                    (coordinator.map { [$0] } ?? []) + CitusTopology.settledWorkers(groups), seen: start)
+                await nodes.reconcile(
+                    (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), seen: start)
             } catch { log.warning("Citus: the workers' keys could not be read: \(error)") }
         }
     }
@@ -72,6 +72,6 @@ final class CitusCoordinator {
             return log.info(
                 "Citus: \(notice.kind.rawValue) of \(notice.leader) is passed over, it doesn't lead its group")
         }
-        await nodes.take(notice, topology)
+        await nodes.handle(notice, topology)
     }
 }

@@ -14,13 +14,13 @@ final class CitusWorker {
 
     private let config: ActiveConfiguration
     private let lease: LeaseStatus
-    private let citus: CitusPart?
-    private let peers: any Peers
+    private let citus: CitusDependencies?
+    private let peers: any PeerClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, lease: LeaseStatus, citus: CitusPart?, peers: any Peers, time: any TimeSource,
+        config: ActiveConfiguration, lease: LeaseStatus, citus: CitusDependencies?, peers: any PeerClient, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -40,7 +40,7 @@ final class CitusWorker {
     func notifyCoordinator(_ kind: CitusNotice.Kind) -> Task<Void, Never>? {
         guard let citus, citus.nodes == nil else { return nil }
         let notice = CitusNotice(
-            kind, group: citus.group, leader: me, patience: settings.ttl, cooldown: settings.retryTimeout)
+            kind, group: citus.group, leader: me, timeout: settings.ttl, cooldown: settings.retryTimeout)
         // Before a demotion, the coordinator waits for running statements.
         let timeout = kind == .beforeDemote ? settings.ttl : .seconds(2)
         lastNotification = Task { [peers, time, log, previous = lastNotification] in
@@ -51,7 +51,7 @@ final class CitusWorker {
                 log.warning("Citus: the store knows no coordinator that could be told of \(kind.rawValue)")
                 return
             }
-            if await !peers.tell(notice, to: leader, by: deadline) {
+            if await !peers.send(notice, to: leader, by: deadline) {
                 log.warning("Citus: the coordinator's leader \(leader.name) could not be told of \(kind.rawValue)")
             }
         }
@@ -62,7 +62,7 @@ final class CitusWorker {
     func pauseClients() async {
         guard let notification = notifyCoordinator(.beforeDemote) else { return }
         while !lease.isAboutToExpire {
-            if await abandoning(by: now + .milliseconds(250), time: time, { await notification.value }) != nil {
+            if await withDeadline(now + .milliseconds(250), time: time, { await notification.value }) != nil {
                 return
             }
         }

@@ -9,13 +9,13 @@ import PatroniSupport
 
 /// Validates and adopts changes to both sources. ``ConfigurationApplier`` passes the result on to the rest of the agent.
 final class ActiveConfiguration {
-    private(set) var keeper: ConfigurationKeeper
+    private(set) var keeper: LayeredConfiguration
 
     private let host: any AgentHost
     private let time: any TimeSource
     private let log: Logger
 
-    init(keeper: ConfigurationKeeper, host: any AgentHost, time: any TimeSource, log: Logger) {
+    init(keeper: LayeredConfiguration, host: any AgentHost, time: any TimeSource, log: Logger) {
         self.host = host
         self.time = time
         self.log = log
@@ -37,7 +37,7 @@ final class ActiveConfiguration {
 
     /// Reads the configuration file again and adopts it if it is valid. Returns the cluster settings that it has replaced.
     func reloadFile() async -> ClusterSettings {
-        let wasOpen = keeper.openness != nil
+        let wasOpen = keeper.unprotectedAPIWarning != nil
         var previous: ClusterSettings?
         do throws(ConfigurationError) {
             let loaded = try await host.load(keeper.loader)
@@ -50,7 +50,7 @@ final class ActiveConfiguration {
         } catch {
             log.error("the configuration file is refused, the old configuration stays: \(error)")
         }
-        if !wasOpen, let warning = keeper.openness { log.warning("\(warning)") }
+        if !wasOpen, let warning = keeper.unprotectedAPIWarning { log.warning("\(warning)") }
         return previous ?? settings
     }
 
@@ -65,18 +65,18 @@ final class ActiveConfiguration {
     /// Writes the dynamic configuration to the data directory if it has changed. A failed write is logged once and retried every
     /// `loop_wait`.
     func saveDynamicCopy() async {
-        guard let copy = keeper.copyToRemember else { return }
+        guard let copy = keeper.unsavedCopy else { return }
         let failedAt = keeper.copyFailedAt
         if let failedAt, time.now < failedAt + settings.loopWait { return }
-        if let error = await host.remember(copy, by: time.now + .seconds(1), time: time) {
+        if let error = await host.saveDynamicConfiguration(copy, by: time.now + .seconds(1), time: time) {
             keeper.recordCopyFailure(at: time.now)
             if failedAt == nil { log.warning("could not write \"\(copy.path)\", will retry: \(error)") }
         } else {
-            keeper.remembered(copy)
+            keeper.recordSavedCopy(copy)
             if failedAt != nil { log.info("wrote \"\(copy.path)\"") }
         }
     }
 
     /// Makes the next ``saveDynamicCopy()`` write the file even if the configuration is unchanged.
-    func invalidateDynamicCopy() { keeper.forgetCopy() }
+    func invalidateDynamicCopy() { keeper.invalidateSavedCopy() }
 }

@@ -17,7 +17,7 @@ final class ConfigurationApplier {
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let requests: RequestQueue
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let configurator: any ServerConfiguring
     private let leaseGuard: any LeaseGuard
     private let callbacks: any RoleCallbacks
@@ -29,7 +29,7 @@ final class ConfigurationApplier {
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
-        lease: LeaseStatus, leaseKeeper: LeaseKeeper, requests: RequestQueue, dcs: any ConfigurationStore,
+        lease: LeaseStatus, leaseKeeper: LeaseKeeper, requests: RequestQueue, dcs: any DCSClient,
         configurator: any ServerConfiguring, leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks,
         notifier: any Notifier, statusHolder: StatusHolder, host: any AgentHost, time: any TimeSource, log: Logger
     ) {
@@ -76,7 +76,7 @@ final class ConfigurationApplier {
     func revertUnconfirmedChange() async -> Duration? {
         guard let stored = cluster.current?.configuration else { return nil }
         let step = UnconfirmedChange.step(
-            stored.values, at: time.wallTime, leads: lease.isValid, loopWait: settings.loopWait)
+            stored.values, at: time.wallTime, isLeader: lease.isValid, loopWait: settings.loopWait)
         switch step {
         case .nothing: return nil
         case .wait(let remaining): return remaining
@@ -94,13 +94,13 @@ final class ConfigurationApplier {
     private func propagate(
         replacing previous: ClusterSettings, isReload: Bool, isolation: isolated any Actor = #isolation
     ) async {
-        for warning in isReload ? config.keeper.warnings : config.keeper.sharedWarnings { log.warning("\(warning)") }
+        for warning in isReload ? config.keeper.warnings : config.keeper.dynamicWarnings { log.warning("\(warning)") }
         await leaseKeeper.applySettings(replacing: previous)
-        if StoreTimings(previous) != StoreTimings(settings) { await dcs.use(StoreTimings(settings)) }
-        leaseGuard.follow(config.local.watchdog, settings)
+        if DCSTimings(previous) != DCSTimings(settings) { await dcs.apply(DCSTimings(settings)) }
+        leaseGuard.apply(config.local.watchdog, settings)
         await applyToPostgres(force: isReload)
         if isReload { await applyToServices() }
-        if isReload, postgres.status.running != nil { await callbacks.reloaded(as: memory.role) }
+        if isReload, postgres.status.running != nil { await callbacks.didReload(as: memory.role) }
     }
 
     /// A hung server must not block the cycle, so the work continues in the background after a timeout.
@@ -108,16 +108,16 @@ final class ConfigurationApplier {
         let work = Task { [configurator, local = config.local.postgres, settings] in
             await configurator.apply(local, cluster: settings, force: force)
         }
-        if await abandoning(by: now + Self.postgresTimeout, time: time, { await work.value }) == nil {
+        if await withDeadline(now + Self.postgresTimeout, time: time, { await work.value }) == nil {
             log.warning("PostgreSQL takes its time with the new settings")
         }
     }
 
     private func applyToServices() async {
         host.configureLog(config.local.log.options)
-        host.renewLogins(config.local)
-        notifier.follow(config.local.notifications)
-        if let problem = await statusHolder.follow(config.local.restAPI) {
+        host.updateCredentials(config.local)
+        notifier.apply(config.local.notifications)
+        if let problem = await statusHolder.reconfigure(config.local.restAPI) {
             log.error("the REST API keeps its old settings: \(problem)")
         }
     }

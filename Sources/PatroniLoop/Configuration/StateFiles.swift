@@ -41,7 +41,7 @@ final class StateFiles {
 
     /// Returns whether a previous agent process has recorded that the cluster has other members.
     func loadPeerMarker() async -> Bool {
-        guard await host.hasHadOthers(in: config.local.postgres.dataDirectory) else { return false }
+        guard await host.hasHadOtherMembers(in: config.local.postgres.dataDirectory) else { return false }
         hasPeerMarker = true
         return true
     }
@@ -49,11 +49,11 @@ final class StateFiles {
     /// Writes the files that are out of date. Nothing is written before the database exists, because initdb requires an empty
     /// directory (CFG-288).
     func save() async {
-        guard case .holds = postgres.latest.directory, memory.role != .uninitialized, !jobs.isRewritingDataDirectory
+        guard case .initialized = postgres.latest.directory, memory.role != .uninitialized, !jobs.isRewritingDataDirectory
         else { return }
         if cluster.current?.configuration != nil { await config.saveDynamicCopy() }
-        if lease.current.hasOthers == true, !hasPeerMarker {
-            let error = await host.noteOthers(
+        if lease.current.hasHadOtherMembers == true, !hasPeerMarker {
+            let error = await host.recordOtherMembers(
                 in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)
             hasPeerMarker = error == nil
             if let error { log.warning("that there are other members could not be noted: \(error)") }

@@ -19,7 +19,7 @@ final class ActionExecutor {
     private let seals: SealKeeper
     private let syncReplication: SyncReplicationManager
     private let publisher: StatusPublisher
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let replication: any ReplicationControl
     private let bootstrapper: any Bootstrapping
     private let callbacks: any RoleCallbacks
@@ -29,7 +29,7 @@ final class ActionExecutor {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, jobRunner: JobRunner, jobDispatcher: JobDispatcher, seals: SealKeeper,
-        syncReplication: SyncReplicationManager, publisher: StatusPublisher, dcs: any ConfigurationStore,
+        syncReplication: SyncReplicationManager, publisher: StatusPublisher, dcs: any DCSClient,
         replication: any ReplicationControl, bootstrapper: any Bootstrapping, callbacks: any RoleCallbacks,
         time: any TimeSource, log: Logger
     ) {
@@ -56,15 +56,15 @@ final class ActionExecutor {
     private var now: Moment { time.now }
 
     /// Executes `action` and returns its result for the rules.
-    func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async -> Learned
+    func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async -> StepResult
     {
         if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.text(me))") }
         switch action {
-        case .acquireLeaderKey: return await requestLock(.acquire, for: action)
-        case .renewLeaderKey: return await requestLock(.renew(reportingLSN: true), for: action)
+        case .acquireLeaderLock: return await requestLock(.acquire, for: action)
+        case .renewLeaderLock: return await requestLock(.renew(reportingLSN: true), for: action)
         case .takeOver: return await requestLock(.takeOver, for: action)
-        case .reclaimLeaderKey: return await requestLock(.reclaim, for: action)
-        case .releaseLeaderKey: return .written(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
+        case .reclaimLeaderLock: return await requestLock(.reclaim, for: action)
+        case .releaseLeaderLock: return .written(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
         case .repairRestoredKeys: return .written(action, await repairRestoredKeys())
         case .clearFailoverRequest:
             let version = cluster.current?.failover?.version
@@ -83,16 +83,16 @@ final class ActionExecutor {
             return .ended(action, await jobRunner.cancel())
         case .begin(let job): jobDispatcher.start(job)
         case .seal(let seal): await seals.seal(seal)
-        case .leaveUpstream:
+        case .disconnectUpstream:
             do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {
                 log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
             }
         case .recordHistory: await publisher.publishHistory()
-        case .announce(let role): await callbacks.roleChanged(to: role)
-        case .assume: break
+        case .announce(let role): await callbacks.didChangeRole(to: role)
+        case .assumeInitialRole: break
         case .resumeReplay:
             let deadline = now + Timeouts.query
-            _ = await abandoning(by: deadline + Timeouts.queryGrace, time: time) { [replication] in
+            _ = await withDeadline(deadline + Timeouts.queryGrace, time: time) { [replication] in
                 await replication.resumeReplay(by: deadline)
             }
         }
@@ -103,22 +103,22 @@ final class ActionExecutor {
     private static func logLevel(for action: Action, because reason: Reason) -> Logger.Level? {
         switch action {
         case .cancelInitialize: .critical
-        case .reclaimLeaderKey, .seal, .cancelJob: .warning
-        case .leaveUpstream, .releaseLeaderKey: .info
+        case .reclaimLeaderLock, .seal, .cancelJob: .warning
+        case .disconnectUpstream, .releaseLeaderLock: .info
         case .clearFailoverRequest: reason == .requestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .begin(let job): job.isDemotion || reason.isWarning ? .warning : .info
-        case .acquireLeaderKey, .renewLeaderKey, .takeOver, .repairRestoredKeys, .claimInitialize, .writeInitialize,
-            .restoreConfiguration, .recordHistory, .announce, .assume, .resumeReplay:
+        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .claimInitialize, .writeInitialize,
+            .restoreConfiguration, .recordHistory, .announce, .assumeInitialRole, .resumeReplay:
             nil
         }
     }
 
     private func requestLock(_ kind: LockRequest, for action: Action, isolation: isolated any Actor = #isolation) async
-        -> Learned
+        -> StepResult
     {
         let result = await leaseKeeper.request(kind)
-        return .leaderKey(action, result.outcome, result.claim)
+        return .leaderLock(action, result.outcome, result.claim)
     }
 
     /// Restores the timeline claim after a DCS rollback and empties `/sync`, which then grows as it does after a promotion. The

@@ -65,7 +65,7 @@ final class CycleFinisher {
     private var now: Moment { time.now }
 
     /// Runs after the rules have settled. Returns the delay until the next cycle, or nil if `loop_wait` suffices.
-    func finish(_ cycle: Turn, isolation: isolated any Actor = #isolation) async -> Duration? {
+    func finish(_ cycle: Cycle, isolation: isolated any Actor = #isolation) async -> Duration? {
         let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && memory.role == .standbyLeader
         if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }
         heartbeats.startIfNeeded()

@@ -42,7 +42,7 @@ final class CycleScheduler {
         if rateLimiter.isThrottled, !requests.isShuttingDown {
             await time.sleep(until: lastStart + CycleRateLimiter.throttledInterval)
         }
-        let longest = min(settings.loopWait, lease.current.renewalPause(ttl: settings.ttl) ?? settings.loopWait)
+        let longest = min(settings.loopWait, lease.current.renewalInterval(ttl: settings.ttl) ?? settings.loopWait)
         let interval = min(delay ?? longest, requestExecutor.handleScheduledRestart() ?? longest, longest)
         await wait(until: lastStart + interval)
         if interval < .milliseconds(100) { rateLimiter.recordImmediateRerun() }

@@ -6,17 +6,17 @@ import PatroniSupport
 
 /// Owns the rules' `Memory` and applies the few changes that do not come from a rule.
 final class DecisionMemory {
-    private(set) var current = Memory()
+    private(set) var current = RuleMemory()
     private var hasReadDCS = false
 
     /// The role that the rules have assigned to this member.
     var role: MemberRole { current.role }
 
     /// Keeps the memory as the cycle's latest decision has left it.
-    func commit(_ cycle: Turn) { current = cycle.memory }
+    func commit(_ cycle: Cycle) { current = cycle.memory }
 
     func recordEnd(of job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
-        current.ended(job, outcome, at: now, settings: settings)
+        current.recordJobEnd(job, outcome, at: now, settings: settings)
     }
 
     /// If the first read of the DCS shows this member as the leader, the lock belongs to the previous agent process. Later reads
@@ -27,7 +27,7 @@ final class DecisionMemory {
         if cluster.leaderName == me { recordPreviousAgentWasLeader() }
     }
 
-    func recordPreviousAgentWasLeader() { current.formerAgentHasLed() }
+    func recordPreviousAgentWasLeader() { current.recordInheritedLeadership() }
 
     /// Keeps a suspended server from being treated as hung. If the cycle's status query overlapped a suspension, the hang timer
     /// is set to start after the end of the cycle, however long the DCS delays it. The first query after the suspension resets

@@ -11,14 +11,14 @@ final class FactFetcher {
     private let cluster: ClusterCache
     private let leaderMonitor: LeaderMonitor
     private let failsafeService: FailsafeService
-    private let peers: any Peers
+    private let peers: any PeerClient
     private let monitor: any ServerMonitoring
     private let replication: any ReplicationControl
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, leaderMonitor: LeaderMonitor,
-        failsafeService: FailsafeService, peers: any Peers, monitor: any ServerMonitoring,
+        failsafeService: FailsafeService, peers: any PeerClient, monitor: any ServerMonitoring,
         replication: any ReplicationControl, time: any TimeSource
     ) {
         self.config = config
@@ -35,29 +35,29 @@ final class FactFetcher {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    func fetch(_ question: Question, isolation: isolated any Actor = #isolation) async -> Learned {
+    func fetch(_ question: FactRequest, isolation: isolated any Actor = #isolation) async -> StepResult {
         switch question {
         case .statusOfPeers: return .peers(await peerStatuses())
         case .failsafe(let members, let deadline): return await failsafeService.check(members, by: deadline)
-        case .whoHears(let leader, let names):
+        case .leaderReachability(let leader, let names):
             let members = names.compactMap(cluster.lastKnownMember)
-            return .hearing(await peers.whoHears(leader, among: members, by: now + .milliseconds(500)))
+            return .membersReachingLeader(await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
         case .liveness: return .liveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
         case .upstream(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)
-            let state = await abandoning(by: deadline + Timeouts.queryGrace, time: time) { [replication] in
+            let state = await withDeadline(deadline + Timeouts.queryGrace, time: time) { [replication] in
                 await replication.compare(with: upstream, by: deadline)
             }
-            return .upstream(state ?? .asWanted)
+            return .upstream(state ?? .upToDate)
         }
     }
 
     private func peerStatuses() async -> [PeerStatus] {
-        let others = Situation.others(
+        let others = Situation.otherMembers(
             cluster: cluster.current, last: cluster.lastWithLeader, me: me, isFailsafe: settings.isFailsafeModeEnabled)
         // A leader that is known to be unresponsive is not queried, because its timeout would delay the failover.
         let unresponsive = leaderMonitor.unresponsiveLeader
-        let skipped = others.filter { $0.name == unresponsive }.map { PeerStatus(name: $0.name, answer: nil) }
+        let skipped = others.filter { $0.name == unresponsive }.map { PeerStatus(name: $0.name, response: nil) }
         return await peers.status(of: others.filter { $0.name != unresponsive }, by: now + .seconds(2)) + skipped
     }
 }

@@ -30,7 +30,7 @@ final class HACycle {
     private let cycleFinisher: CycleFinisher
     private let upgradeCoordinator: UpgradeCoordinator
     private let rules: [RuleTable]
-    private let witness: (any AgentWitness)?
+    private let witness: (any AgentObserver)?
     private let time: any TimeSource
     private let log: Logger
 
@@ -39,7 +39,7 @@ final class HACycle {
         jobRunner: JobRunner, fencing: FencingController, suspension: SuspensionController,
         cycleObserver: CycleObserver, facts: FactFetcher, actions: ActionExecutor, cycleReporter: CycleReporter,
         cycleFinisher: CycleFinisher, upgradeCoordinator: UpgradeCoordinator, rules: [RuleTable],
-        witness: (any AgentWitness)?, time: any TimeSource, log: Logger
+        witness: (any AgentObserver)?, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.postgres = postgres
@@ -72,13 +72,13 @@ final class HACycle {
         memory.adjustHangTimer(
             cycleStart: observation.now, wasSuspended: suspension.wasActive(since: postgres.observedAt),
             ttl: settings.ttl)
-        var cycle = Turn(observation, memory.current)
-        var record = TurnRecord(observation: observation, memory: memory.current, steps: [])
+        var cycle = Cycle(observation, memory.current)
+        var record = CycleRecord(observation: observation, memory: memory.current, steps: [])
         while true {
             let verdict = cycle.next(rules)
-            witness?.decided(verdict, in: cycle)
+            witness?.didDecide(verdict, in: cycle)
             let start = now
-            let learned: Learned
+            let learned: StepResult
             switch verdict.decision {
             case .ask(let question): learned = await facts.fetch(question)
             case .act(.begin(let job), _)
@@ -92,20 +92,20 @@ final class HACycle {
             case .settled(let reason, let rulesDelay):
                 memory.commit(cycle)
                 cycleReporter.logResult(reason)
-                record.steps.append(TurnRecord.Step(verdict: verdict, began: start))
+                record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
                 let maintenanceDelay = await cycleFinisher.finish(cycle)
                 return .settled(rerunAfter: [rulesDelay, maintenanceDelay].compactMap(\.self).min())
             case .halt(let reason), .withdraw(let reason):
                 memory.commit(cycle)
                 log.critical("\(reason.text(me))")
-                record.steps.append(TurnRecord.Step(verdict: verdict, began: start))
+                record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
                 return .halt(reason, verdict.decision == .withdraw(reason) ? .neverJoined : .handingOver)
             }
             let end = now
-            record.steps.append(TurnRecord.Step(verdict: verdict, learned: learned, began: start, took: end - start))
-            cycle.learn(learned, at: end)
+            record.steps.append(CycleRecord.Step(verdict: verdict, result: learned, began: start, took: end - start))
+            cycle.record(learned, at: end)
             memory.commit(cycle)
         }
     }

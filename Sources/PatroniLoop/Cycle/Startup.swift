@@ -28,8 +28,8 @@ final class Startup {
     private let flightRecord: FlightRecordKeeper
     private let lostWALReporter: LostWALReporter
     private let instance: AgentInstance
-    private let dcs: any ConfigurationStore
-    private let peers: any Peers
+    private let dcs: any DCSClient
+    private let peers: any PeerClient
     private let upgrader: any MajorUpgrading
     private let time: any TimeSource
     private let log: Logger
@@ -38,7 +38,7 @@ final class Startup {
         config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, requests: RequestQueue,
         leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership, seals: SealKeeper,
         stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
-        lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any ConfigurationStore, peers: any Peers,
+        lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any DCSClient, peers: any PeerClient,
         upgrader: any MajorUpgrading, time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -69,17 +69,17 @@ final class Startup {
     /// prevent the start, because read-only clients, health checks and a primary in failsafe mode depend on this member. Returns
     /// false if a shutdown has been requested.
     func connect(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
-        await dcs.use(StoreTimings(settings))
+        await dcs.apply(DCSTimings(settings))
         let savedLease = await leaseFile.load()
         // An inherited lease must leave time for a failsafe check.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
-        do throws(StoreFailure) {
+        do throws(DCSError) {
             let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))
             memory.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
                 // The running agent reports the duplicate and then restores its member key.
                 _ = await dcs.publishMember(existing.contended(by: instance).json, by: now + .seconds(1))
-                throw StoreFailure(.denied, Reason.nameIsTaken.text(me))
+                throw DCSError(.denied, Reason.nameIsTaken.text(me))
             }
         } catch {
             if error.kind == .denied { throw StartFailure(error.description) }
@@ -102,10 +102,10 @@ final class Startup {
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.
-    private func inherit(_ savedLease: LeaseNote, isolation: isolated any Actor = #isolation) {
+    private func inherit(_ savedLease: PersistedLease, isolation: isolated any Actor = #isolation) {
         memory.recordPreviousAgentWasLeader()
         guard postgres.latest.mayBeWritable, let remaining = leaseKeeper.inherit(savedLease) else { return }
-        if let members = savedLease.circle { failsafe.restore(members) }
+        if let members = savedLease.failsafePeers { failsafe.restore(members) }
         log.warning("the agent before this one has led, and nobody else can for \(remaining.wholeSeconds) s: going on")
     }
 }

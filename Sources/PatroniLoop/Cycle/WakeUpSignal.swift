@@ -47,7 +47,7 @@ final class WakeUpSignal: Sendable {
     /// Returns the cause of the pending or next ``wake(_:)``, or nil at `deadline`.
     @discardableResult func wait(until deadline: Moment, time: any TimeSource) async -> Cause? {
         var alarm: Alarm?
-        defer { alarm?.callOff() }
+        defer { alarm?.cancel() }
         return await withCheckedContinuation { continuation in
             let (waitID, pending) = state.withLock { state -> (Int, Cause?) in
                 state.waitID += 1

@@ -11,7 +11,7 @@ final class FailsafeMembership {
     private var map = FailsafeMap()
     /// The content of the `failsafe` key, for `GET /failsafe`. Nil if the key is malformed.
     private(set) var published: [MemberName: String]? = [:]
-    private var lastLeader: FailsafeView.Sighting?
+    private var lastLeader: FailsafeView.ObservedLockHolder?
     /// The leaders that have notified this agent that they stepped down.
     private var steppedDown: [MemberName] = []
     /// The members' WAL positions from the last unanimous failsafe check.
@@ -36,13 +36,13 @@ final class FailsafeMembership {
     private var now: Moment { time.now }
 
     /// The members that must accept this leader during a DCS outage, with their API URLs.
-    var requiredMembers: [MemberName: String]? { map.circle(of: me) }
+    var requiredMembers: [MemberName: String]? { map.peers(of: me) }
 
     /// The input for the failsafe rules.
     var view: FailsafeView {
         var view = FailsafeView(
-            circle: requiredMembers, promise: lease.current.promise, lastLeader: lastLeader, startedAt: startedAt)
-        if !steppedDown.isEmpty { view.left = steppedDown }
+            peers: requiredMembers, promise: lease.current.promise, lastLeader: lastLeader, startedAt: startedAt)
+        if !steppedDown.isEmpty { view.steppedDownMembers = steppedDown }
         return view
     }
 
@@ -61,7 +61,7 @@ final class FailsafeMembership {
     }
 
     func observe(_ state: Cluster) {
-        map.read(state.failsafe)
+        map.recordRead(state.failsafe)
         published = state.failsafe
         lastLeader = state.isUnlocked ? nil : state.leader.map { .init(name: $0.name, at: now) }
     }
@@ -71,7 +71,7 @@ final class FailsafeMembership {
         map = FailsafeMap(confirmed: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
 
-    func recordCheck(_ answers: FailsafeAnswers) { if answers.areUnanimous { positions = answers.positions } }
+    func recordCheck(_ answers: FailsafeResponses) { if answers.areUnanimous { positions = answers.positions } }
 
     func recordStepDown(of leader: MemberName) { if !steppedDown.contains(leader) { steppedDown.append(leader) } }
 
@@ -79,14 +79,14 @@ final class FailsafeMembership {
     /// are required from this call on, because the write might take effect without a response.
     func beginUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
-        let members = map.next(state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
+        let members = map.nextMap(state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
         if members == map.confirmed { return nil }
-        map.wrote(members, .unknown(StoreFailure(.unreachable, "it is being written")))
+        map.recordWrite(members, .unknown(DCSError(.unreachable, "it is being written")))
         return members
     }
 
     func finishUpdate(_ members: [MemberName: String], _ outcome: WriteOutcome) {
-        map.wrote(members, outcome)
+        map.recordWrite(members, outcome)
         if case .written = outcome { published = members }
     }
 }

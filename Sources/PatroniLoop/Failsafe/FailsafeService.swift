@@ -18,14 +18,14 @@ final class FailsafeService {
     private let publisher: StatusPublisher
     private let board: StatusBoard
     private let wakeUp: WakeUpSignal
-    private let peers: any Peers
+    private let peers: any PeerClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, failsafe: FailsafeMembership, observations: ObservationBuilder,
-        publisher: StatusPublisher, board: StatusBoard, wakeUp: WakeUpSignal, peers: any Peers, time: any TimeSource,
+        publisher: StatusPublisher, board: StatusBoard, wakeUp: WakeUpSignal, peers: any PeerClient, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -49,14 +49,14 @@ final class FailsafeService {
 
     /// Sends the failsafe request to `members`, and extends the lease if all of them accept it.
     func check(_ members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation) async
-        -> Learned
+        -> StepResult
     {
-        let attempt = lease.current.question(at: now)
+        let attempt = lease.current.makeRequest(at: now)
         let own = publisher.member
-        let request = FailsafeNotice(
+        let request = FailsafeRequest(
             name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
             slots: publisher.slotPositions(ownLSN: postgres.primaryLSN))
-        let answers = FailsafeAnswers(await peers.failsafe(request, to: members, by: deadline))
+        let answers = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
         for reply in answers.replies { report(reply, from: members[reply.name] ?? "") }
         let claim = leaseKeeper.extend(with: answers, to: attempt)
         failsafe.recordCheck(answers)
@@ -65,10 +65,10 @@ final class FailsafeService {
     }
 
     /// Handles a primary's failsafe request. An acceptance is a promise, so it is recorded before it is returned.
-    func handle(_ request: FailsafeNotice, isolation: isolated any Actor = #isolation) -> FailsafeAnswer {
+    func handle(_ request: FailsafeRequest, isolation: isolated any Actor = #isolation) -> FailsafeConsent {
         // A pending request for the leader lock might succeed, or might have succeeded already.
-        let isAcquiring = lease.current.isAsking
-        if let refusal = observations.situation.failsafeRefusal(to: request.name, isTakingTheKey: isAcquiring) {
+        let isAcquiring = lease.current.hasPendingRequest
+        if let refusal = observations.situation.failsafeRefusal(to: request.name, isAcquiringLock: isAcquiring) {
             return .refused(refusal)
         }
         leaseKeeper.recordPromise(
@@ -86,11 +86,11 @@ final class FailsafeService {
     }
 
     private func report(_ reply: FailsafeReply, from address: String) {
-        let endpoint = MemberURL.failsafe(address)
-        switch reply.answer {
+        let endpoint = MemberURL.failsafeURL(address)
+        switch reply.response {
         case .accepted: log.info("Got response from \(reply.name) \(endpoint): Accepted")
         case .refused(let text): log.info("Got response from \(reply.name) \(endpoint): \(text)")
-        case .silent(let reason): log.warning("Request failed to \(reply.name): POST \(endpoint) (\(reason))")
+        case .unreachable(let reason): log.warning("Request failed to \(reply.name): POST \(endpoint) (\(reason))")
         }
     }
 }

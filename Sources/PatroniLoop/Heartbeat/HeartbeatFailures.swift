@@ -17,7 +17,7 @@ final class HeartbeatFailures {
     func recordFailure(of name: MemberName, at now: Moment) -> Bool {
         let since = failingSince[name] ?? now
         failingSince[name] = since
-        return now - since >= Heartbeat.promise && reported.insert(name).inserted
+        return now - since >= Heartbeat.promiseDuration && reported.insert(name).inserted
     }
 
     /// Returns true if the member had been reported.

@@ -33,8 +33,8 @@ final class HeartbeatService {
     private let syncPlanner: SyncPlanner
     private let board: StatusBoard
     private let wakeUp: WakeUpSignal
-    private let dcs: any ConfigurationStore
-    private let peers: any Peers
+    private let dcs: any DCSClient
+    private let peers: any PeerClient
     private let time: any TimeSource
     private let log: Logger
 
@@ -42,7 +42,7 @@ final class HeartbeatService {
         config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, lease: LeaseStatus,
         takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, seals: SealKeeper, suspension: SuspensionController,
         fencing: FencingController, heartbeatFailures: HeartbeatFailures, syncPlanner: SyncPlanner, board: StatusBoard,
-        wakeUp: WakeUpSignal, dcs: any ConfigurationStore, peers: any Peers, time: any TimeSource, log: Logger
+        wakeUp: WakeUpSignal, dcs: any DCSClient, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -103,10 +103,10 @@ final class HeartbeatService {
         leaderMonitor.reset()
         if now >= nextHeartbeat { await sendHeartbeats() } else { await enforcePromises() }
         // If no member acknowledges the heartbeats any more, the leader might have to step down.
-        let isAcknowledged = allowances.isHeard(at: now)
+        let isAcknowledged = allowances.isReachable(at: now)
         if wasAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeat) }
         wasAcknowledged = isAcknowledged
-        let deadlines = [allowances.nextStep(after: now, me), allowances.heardUntil]
+        let deadlines = [allowances.nextStep(after: now, me), allowances.reachableUntil]
         return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeat, min)
     }
 
@@ -126,7 +126,7 @@ final class HeartbeatService {
     private func sendHeartbeat(
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
-        let answer = await peers.heartbeat(of: me, on: version, to: member, by: sent + Heartbeat.promise)
+        let answer = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.promiseDuration)
         report(answer, from: member.name)
         switch answer {
         case .promised(let duration):
@@ -152,7 +152,7 @@ final class HeartbeatService {
         log.warning("member \"\(name)\" refused a heartbeat: checking whether another member has taken over")
     }
 
-    private func report(_ answer: HeartbeatAnswer?, from name: MemberName) {
+    private func report(_ answer: HeartbeatResponse?, from name: MemberName) {
         let reason: String
         switch answer {
         case .promised:
@@ -177,9 +177,9 @@ final class HeartbeatService {
         let allowances = allowances
         fencing.scheduleSuspension()
         let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverKey == .sync
-        if allowances.sync.step(at: now, me) != .goOn || allowances.sync.isExposed && !isSyncInUse { rewriteSyncKey() }
-        updateSuccessors(force: allowances.successors.step(at: now, me) != .goOn)
-        if allowances.mustHold(at: now, me) { await suspension.suspend() } else { await suspension.resume() }
+        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isExposed && !isSyncInUse { rewriteSyncKey() }
+        updateSuccessors(force: allowances.successors.step(at: now, me) != .allowWrites)
+        if allowances.mustSuspend(at: now, me) { await suspension.suspend() } else { await suspension.resume() }
         await suspension.verify()
     }
 
@@ -210,7 +210,7 @@ final class HeartbeatService {
         }
         isWritingSuccessors = true
         Task {
-            let outcome = await takeoverLists.writeSuccessors(desired, replacing: list, by: now + list.silence / 2)
+            let outcome = await takeoverLists.writeSuccessors(desired, replacing: list, by: now + list.silenceTimeout / 2)
             isWritingSuccessors = false
             if outcome == .conflict { wakeUp.wake(.dcs) }
             await listWasWritten(desired, outcome, isolation: isolation)
@@ -227,7 +227,7 @@ final class HeartbeatService {
         let sent = now
         Task {
             let state = sync.unversioned
-            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: sent + Heartbeat.promise / 2)
+            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: sent + Heartbeat.promiseDuration / 2)
             isRewritingSync = false
             syncPlanner.recordWrite(outcome)
             switch outcome {
@@ -247,7 +247,7 @@ final class HeartbeatService {
 
     /// Responds to a heartbeat. A promise is recorded before it is returned.
     func handleHeartbeat(from leader: MemberName, version: KeyVersion?, isolation: isolated any Actor = #isolation)
-        -> HeartbeatAnswer
+        -> HeartbeatResponse
     {
         guard leader != me else { return .refused }
         let rejection =
@@ -260,19 +260,19 @@ final class HeartbeatService {
         return .promised(settings.heartbeatPromise)
     }
 
-    private func rejection(of leader: MemberName, in state: Cluster) -> HeartbeatAnswer? {
+    private func rejection(of leader: MemberName, in state: Cluster) -> HeartbeatResponse? {
         // In failsafe mode a leader outlives its lock.
         guard (state.leader?.name ?? lease.failsafeLeader) == leader else { return .refused }
         // If the list and the leader lock name different leaders, the list takes precedence.
         if let other = state.takeoverList(settings).leader, !other.matches(leader) { return .refused }
-        if let seal = seals.current, seal.leader == leader, seal.binds(state) { return .sealed }
+        if let seal = seals.current, seal.leader == leader, seal.applies(to: state) { return .sealed }
         return nil
     }
 
     /// An agent that started during a DCS outage accepts the leader that it has accepted in failsafe mode, unless the seal on
     /// disk might still apply. The role is assigned only after that seal has been read.
-    private func rejectionWithoutDCS(of leader: MemberName, version: KeyVersion?) -> HeartbeatAnswer? {
-        let unknown = HeartbeatAnswer.failed("the member has not read the DCS yet")
+    private func rejectionWithoutDCS(of leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
+        let unknown = HeartbeatResponse.failed("the member has not read the DCS yet")
         guard memory.role == .replica, lease.failsafeLeader == leader else { return unknown }
         guard let seal = seals.current else { return nil }
         guard seal.leader == leader, let version else { return unknown }

@@ -8,7 +8,7 @@ import PatroniSupport
 
 /// Tracks the leader's heartbeats, and starts an HA cycle when the leader becomes unresponsive or recovers.
 final class LeaderMonitor {
-    private var detector = LeaderSilence()
+    private var detector = LeaderFailureDetector()
     /// The unresponsive leader for which the last cycle was started.
     private var reportedLeader: MemberName?
     private var isProbing = false
@@ -35,28 +35,28 @@ final class LeaderMonitor {
 
     /// The sender of the last heartbeat.
     var leader: MemberName? { detector.leader }
-    var responsiveLeader: MemberName? { detector.heard(at: now) }
-    var unresponsiveLeader: MemberName? { detector.missed(at: now) }
+    var responsiveLeader: MemberName? { detector.reachableLeader(at: now) }
+    var unresponsiveLeader: MemberName? { detector.unreachableLeader(at: now) }
     /// Whether the leader has been unresponsive for so long that the other standbys must have detected it too.
-    var isUnresponsiveForAll: Bool { detector.isMissedByAll(at: now) }
+    var isUnresponsiveForAll: Bool { detector.isUnreachableForAll(at: now) }
 
     /// Returns whether this standby's promises allow it to seal on `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
     func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {
-        detector.hear(leader, on: version, at: now, settings)
+        detector.recordHeartbeat(from: leader, on: version, at: now, settings)
         wakeOnChange()
     }
 
     /// Probes the leader's PostgreSQL if heartbeats are overdue. Returns the time of the next check.
     func check(isolation: isolated any Actor = #isolation) -> Moment {
-        if let due = detector.nextQuestion, now >= due { probeLeaderPostgres() }
+        if let due = detector.nextProbe, now >= due { probeLeaderPostgres() }
         wakeOnChange()
-        let deadlines = [detector.nextQuestion, detector.nextChange, now + Heartbeat.period]
+        let deadlines = [detector.nextProbe, detector.nextChange, now + Heartbeat.period]
         return deadlines.compactMap { $0 }.filter { $0 > now }.min() ?? now + Heartbeat.period
     }
 
-    func reset() { detector = LeaderSilence() }
+    func reset() { detector = LeaderFailureDetector() }
 
     /// An unresponsive agent is not a reason for a failover while its PostgreSQL is running.
     private func probeLeaderPostgres(isolation: isolated any Actor = #isolation) {
@@ -64,9 +64,9 @@ final class LeaderMonitor {
         isProbing = true
         Task {
             _ = isolation
-            let isAlive = await monitor.isReachable(member, by: now + Heartbeat.promise / 2)
+            let isAlive = await monitor.isReachable(member, by: now + Heartbeat.promiseDuration / 2)
             isProbing = false
-            detector.learn(isServerAlive: isAlive, at: now)
+            detector.recordProbe(isServerAlive: isAlive, at: now)
             wakeOnChange()
         }
     }

@@ -51,12 +51,12 @@ final class SealKeeper {
     var view: SealingView {
         let allowances = takeoverLists.allowances
         var view = SealingView()
-        view.missed = leaderMonitor.unresponsiveLeader
-        view.isMissedByAll = leaderMonitor.isUnresponsiveForAll
+        view.unreachableLeader = leaderMonitor.unresponsiveLeader
+        view.isUnreachableForAll = leaderMonitor.isUnresponsiveForAll
         view.maySeal = cluster.current.map { leaderMonitor.allowsSeal(on: $0.takeoverList(settings)) } ?? false
         view.seal = current
         view.isSealed = isSealed
-        view.isHeard = allowances.isHeard(at: now)
+        view.isReachableByAnyMember = allowances.isReachable(at: now)
         view.isReplaced = allowances.isReplaced(me)
         view.successor = allowances.successors.isReplaced(me) ? allowances.successors.list.leader : nil
         return view
@@ -64,17 +64,17 @@ final class SealKeeper {
 
     /// The entry for the member key. It is published in synchronous mode even without sealed failover, because voters also detach
     /// from an unresponsive leader before they are counted. PostgreSQL before 13 would need a restart to detach.
-    var publishedState: SealingNotice? {
+    var publishedState: SealingStatus? {
         guard settings.isSynchronous || settings.takeoverKey != nil,
             postgres.status.running?.version ?? 130_000 >= 130_000
         else { return nil }
-        let seal = current.flatMap { isSealed && cluster.current.map($0.binds) == true ? $0 : nil }
-        return SealingNotice(missed: leaderMonitor.unresponsiveLeader, sealed: seal?.version)
+        let seal = current.flatMap { isSealed && cluster.current.map($0.applies) == true ? $0 : nil }
+        return SealingStatus(unreachableLeader: leaderMonitor.unresponsiveLeader, sealedVersion: seal?.version)
     }
 
     /// Loads the seal of a previous agent process, which still binds this member.
     func load() async {
-        guard let seal = await host.keptSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
+        guard let seal = await host.loadSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
         (current, completedAt) = (seal, nil)
     }
 
@@ -87,7 +87,7 @@ final class SealKeeper {
         if current == seal, completedAt != nil { return }
         (current, completedAt) = (seal, nil)
         let directory = config.local.postgres.dataDirectory
-        if let problem = await host.keep(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
+        if let problem = await host.save(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
             return log.error("the seal could not be kept, so it doesn't count: \(problem)")
         }
         do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {

@@ -73,7 +73,7 @@ final class SuspensionController {
 
     /// Suspends a primary, or stops a server that is being promoted.
     func suspend(isolation: isolated any Actor = #isolation) async {
-        if jobs.isPromoting, lease.current.isPromotionTold { return await abortPromotion() }
+        if jobs.isPromoting, lease.current.isPromotionRequested { return await abortPromotion() }
         guard state.requiredSince == nil, memory.role == .primary, !jobs.isDemoting else { return }
         let start = now
         state.begin(at: start)
@@ -86,7 +86,7 @@ final class SuspensionController {
                 "neither enough standbys nor the store answer, so another member may lead soon: PostgreSQL stands still until they do"
             )
             board.countSuspension()
-            flightRecord.record(.held)
+            flightRecord.record(.suspended)
         }
     }
 
@@ -99,8 +99,8 @@ final class SuspensionController {
         guard let start, !state.isActive else { return }
         let duration = now - start
         if duration < Self.reportingThreshold { return }
-        log.warning("PostgreSQL goes on after \(duration.words)")
-        flightRecord.record(.released(after: duration))
+        log.warning("PostgreSQL goes on after \(duration.preciseDescription)")
+        flightRecord.record(.resumed(after: duration))
     }
 
     /// Suspends PostgreSQL again if one of its processes is running. Any program of the same user can send SIGCONT.
@@ -116,7 +116,7 @@ final class SuspensionController {
 
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
-        while lease.isValid, !settings.isPaused, !Permission.current.isCalledOff, takeoverLists.requiresSuspension {
+        while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
             if takeoverLists.allowances.successors.isReplaced(me) { throw JobFailure("another member has taken over") }
             await time.sleep(until: now + .milliseconds(50))
         }
@@ -158,7 +158,7 @@ final class SuspensionController {
             if signal == .suspend {
                 state.markSuspended()
                 await postmaster.suspend()
-            } else if await postmaster.resume(before: lease.current.limitForTasks.end) {
+            } else if await postmaster.resume(before: lease.current.limitForJobs.end) {
                 state.markResumed(at: now)
             } else {
                 // The lease has expired. If another member has become the leader, this server is stopped without being resumed.

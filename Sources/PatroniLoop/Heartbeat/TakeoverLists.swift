@@ -16,14 +16,14 @@ final class TakeoverLists {
     private let memory: DecisionMemory
     private let jobs: JobStatus
     private let requests: RequestQueue
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let leaseGuard: any LeaseGuard
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, jobs: JobStatus,
-        requests: RequestQueue, dcs: any ConfigurationStore, leaseGuard: any LeaseGuard, time: any TimeSource,
+        requests: RequestQueue, dcs: any DCSClient, leaseGuard: any LeaseGuard, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -51,15 +51,15 @@ final class TakeoverLists {
     }
 
     /// Whether PostgreSQL must be suspended, because a standby might take over.
-    var requiresSuspension: Bool { allowances.mustHold(at: now, me) }
+    var requiresSuspension: Bool { allowances.mustSuspend(at: now, me) }
 
     /// The members that are eligible for promotion and respond to heartbeats. An unresponsive standby is removed before its
     /// promise expires, so that writes continue.
     var desiredSuccessors: TakeoverList {
         guard settings.takeoverKey == .successors, allowsSealing else { return .noSuccessors }
-        let others = cluster.lastKnown?.members.filter { $0.name != me && $0.mayLead } ?? []
+        let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
         let isPrimary = memory.role == .primary && !jobs.isPromoting
-        let names = allowances.successors.promising(among: isPrimary ? others.map(\.name) : [], at: now)
+        let names = allowances.successors.eligibleStandbys(among: isPrimary ? others.map(\.name) : [], at: now)
         return TakeoverList(of: me, names, after: settings.takeoverSilence)
     }
 
@@ -67,7 +67,7 @@ final class TakeoverLists {
 
     /// `start` is when the read of `state` began.
     func observe(_ state: Cluster, requestedAt start: Moment) {
-        allowances.look(at: state, asked: start, answered: now, by: me, isPrimary: memory.role == .primary, settings)
+        allowances.observe(state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
     /// Adopts the older lists of a restored DCS. No standby can take over on a version that has been lost, and an older list was
@@ -75,13 +75,13 @@ final class TakeoverLists {
     func revert(to restored: Cluster, requestedAt start: Moment) {
         let lists = [(TakeoverList(restored.sync), allowances.sync), (restored.successors, allowances.successors)]
         for (list, allowance) in lists where list.version.precedes(allowance.list.version) {
-            allowances.wrote(list, .written(list.version), answered: start)
+            allowances.recordWrite(list, .written(list.version), receivedAt: start)
         }
     }
 
-    func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) { allowances.wrote(list, outcome, answered: now) }
+    func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) { allowances.recordWrite(list, outcome, receivedAt: now) }
 
-    func recordLockHeld(at requestTime: Moment) { allowances.leaderKeyWasOurs(at: requestTime) }
+    func recordLockHeld(at requestTime: Moment) { allowances.recordLockHeld(at: requestTime) }
 
     /// Replaces the key `successors` by compare-and-swap. The caller must pass the outcome to
     /// ``HeartbeatService/listWasWritten(_:_:isolation:)``.
@@ -95,7 +95,7 @@ final class TakeoverLists {
             log.info(
                 names.isEmpty
                     ? "no standby may take over before the lease ends"
-                    : "\(names) may take over after a silence of \(new.silence.wholeSeconds) s")
+                    : "\(names) may take over after a silence of \(new.silenceTimeout.wholeSeconds) s")
         case .conflict: break
         case .unknown(let failure): log.debug("the key successors could not be written: \(failure)")
         }
@@ -108,17 +108,17 @@ final class TakeoverLists {
     /// writes.
     func exposeVersion() -> KeyVersion? {
         guard allowsSealing, let key = settings.takeoverKey else { return nil }
-        return allowances.carried(key, at: now, by: me)
+        return allowances.beginHeartbeatRound(key, at: now, by: me)
     }
 
     func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
-        allowances.promised(by: name, for: min(duration, settings.heartbeatPromise), sent: sent)
+        allowances.recordPromise(by: name, for: min(duration, settings.heartbeatPromise), sent: sent)
     }
 
     /// Returns true if the refusal contradicts a promise that has not expired.
     func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
-        allowances.refused(by: name, sent: sent, at: now)
+        allowances.recordRefusal(by: name, sent: sent, at: now)
     }
 
-    func recordHeartbeatsStopped() { allowances.rest() }
+    func recordHeartbeatsStopped() { allowances.stopHeartbeats() }
 }

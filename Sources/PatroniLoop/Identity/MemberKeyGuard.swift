@@ -17,13 +17,13 @@ final class MemberKeyGuard {
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
     private let lease: LeaseStatus
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         instance: AgentInstance, config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
-        lease: LeaseStatus, dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+        lease: LeaseStatus, dcs: any DCSClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster

@@ -15,13 +15,13 @@ final class RollbackHandler {
     private let duplicates: MemberKeyGuard
     private let syncPlanner: SyncPlanner
     private let takeoverLists: TakeoverLists
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
-        duplicates: MemberKeyGuard, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, dcs: any ConfigurationStore,
+        duplicates: MemberKeyGuard, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, dcs: any DCSClient,
         time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -61,13 +61,13 @@ final class RollbackHandler {
 
     /// Replaces a "lost" result with "unknown" if a rollback explains it. A renewal can be the first request to reach a restored
     /// DCS. The lease then remains valid, and the next cycle reclaims the lock.
-    func verifyRenewal(_ answer: LeaderKeyAnswer) async -> LeaderKeyAnswer {
+    func verifyRenewal(_ answer: LeaderLockResponse) async -> LeaderLockResponse {
         guard case .lostTo = answer, reclaimDeadline != nil else { return answer }
         let known = knownState
         guard let state = try? await dcs.readNewest(by: now + .seconds(1)), known.isAhead(of: state) else {
             return answer
         }
-        return .unknown(StoreFailure(.unavailable, "the DCS has lost recent changes"))
+        return .unknown(DCSError(.unavailable, "the DCS has lost recent changes"))
     }
 
     /// Nil unless this member is the leader. In maintenance mode a primary remains the leader without a lease.

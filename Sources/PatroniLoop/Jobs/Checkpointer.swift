@@ -68,7 +68,7 @@ final class Checkpointer {
         defer { checkpoint.cancel() }
         while now < deadline, !lease.isAboutToExpire {
             let nextCheck = now + .milliseconds(250)
-            guard let failure = await abandoning(by: nextCheck, time: time, { await checkpoint.value }) else {
+            guard let failure = await withDeadline(nextCheck, time: time, { await checkpoint.value }) else {
                 continue
             }
             if let failure { log.warning("checkpoint before stopping failed, the stop takes longer: \(failure)") }

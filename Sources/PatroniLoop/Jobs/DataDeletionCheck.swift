@@ -9,12 +9,12 @@ import PatroniSupport
 final class DataDeletionCheck {
     private let config: ActiveConfiguration
     private let lease: LeaseStatus
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let monitor: any ServerMonitoring
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, lease: LeaseStatus, dcs: any ConfigurationStore, monitor: any ServerMonitoring,
+        config: ActiveConfiguration, lease: LeaseStatus, dcs: any DCSClient, monitor: any ServerMonitoring,
         time: any TimeSource
     ) {
         self.config = config
@@ -44,9 +44,9 @@ final class DataDeletionCheck {
         case .noLeader: return "nobody leads"
         case .leader(let name), .replica(let name): sourceName = name
         }
-        if lease.current.isAsking { return "this member has asked for the leader key" }
+        if lease.current.hasPendingRequest { return "this member has asked for the leader key" }
         let state: Cluster
-        do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+        do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
             return "the store doesn't say who leads: \(error)"
         }
         guard let leader = state.leader?.name else { return "nobody leads" }

@@ -101,10 +101,10 @@ final class DataProvisioner {
 
     /// Whether the data directory contains the cluster from before a major upgrade.
     var hasPreUpgradeData: Bool {
-        guard let plan = cluster.lastWithLeader?.upgrade, case .holds(let control) = postgres.latest.directory else {
+        guard let plan = cluster.lastWithLeader?.upgrade, case .initialized(let control) = postgres.latest.directory else {
             return false
         }
-        return plan.task(own: control.systemIdentifier, leads: false) == .copyAnew
+        return plan.task(own: control.systemIdentifier, isLeader: false) == .reinitialize
     }
 
     /// Clones the upgraded cluster. The old data is kept until the clone is complete, unless it has to be deleted first. That

@@ -49,12 +49,12 @@ final class Demoter {
             try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop)
             await leaseKeeper.release(lastLSN: nil)
         case .toStandbyCluster: try await demoteToStandbyCluster()
-        case .immediateWithoutKey:
+        case .immediateWithoutLock:
             leaseKeeper.abandon()
             try await stopBeforeLeaseExpires(demotion.stopMode)
         }
         leaseKeeper.record(.writesStopped)
-        await callbacks.stopped(as: memory.role)
+        await callbacks.didStop(as: memory.role)
     }
 
     /// Stops PostgreSQL in `mode`, and escalates to immediate mode when the lease is about to expire.

@@ -49,7 +49,7 @@ final class DivergenceResolver {
         switch await rewinder.divergence(from: leader) {
         // If the result is unknown, for example for a clone that has never started, a divergence shows when streaming begins.
         case .none, .unknown: return
-        case .unchecked, .diverged, .rewindFailed, .needsCopy:
+        case .unchecked, .diverged, .rewindFailed, .needsReinit:
             throw JobFailure(
                 "\(leader.name) leads and has another history: end maintenance mode, then this member is rewound or copied"
             )
@@ -71,7 +71,7 @@ final class DivergenceResolver {
         switch await runRewind(from: upstream) {
         case .rewound: return .succeeded
         case .failed(let reason, isFinal: true): throw JobFailure(reason)
-        case .failed(let reason, isFinal: false), .notNow(let reason):
+        case .failed(let reason, isFinal: false), .postponed(let reason):
             log.warning("pg_rewind will be tried again: \(reason)")
             return .cancelled
         case .cancelled: return .cancelled

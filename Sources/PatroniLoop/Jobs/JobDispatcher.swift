@@ -30,7 +30,7 @@ final class JobDispatcher {
     /// requested a reinitialization.
     @discardableResult
     func start(_ job: Job, allowsDataDeletion: Bool = false, isolation: isolated any Actor = #isolation)
-        -> PendingAnswer<JobOutcome>?
+        -> PendingValue<JobOutcome>?
     {
         jobRunner.start(job) { await self.execute(job, allowsDataDeletion: allowsDataDeletion, isolation: isolation) }
     }

@@ -5,7 +5,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension Permission {
+extension JobToken {
     /// Throws if the job has been cancelled or its lease has expired.
     func requireLeadership(at now: Moment) throws(JobFailure) {
         if let refusal = refusal(at: now, asPrimary: true) { throw JobFailure(refusal) }

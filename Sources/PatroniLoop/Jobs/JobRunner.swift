@@ -11,8 +11,8 @@ import PatroniSupport
 /// The current job as other components see it. Only ``JobRunner`` can start or end a job.
 final class JobStatus {
     /// A finished job remains current until its outcome has been passed to the rules.
-    fileprivate(set) var current: JobUnderway?
-    fileprivate var token = Permission()
+    fileprivate(set) var current: RunningJob?
+    fileprivate var token = JobToken()
 
     var isIdle: Bool { current == nil }
     var isPromoting: Bool { current?.job == .promote }
@@ -29,7 +29,7 @@ final class JobStatus {
     }
 
     /// Records that the job has passed its point of no return.
-    func markIrreversible() { current?.isPastReturn = true }
+    func markIrreversible() { current?.isIrreversible = true }
 
     /// Sets until when the job is allowed to start, promote or keep a primary. Nil removes the limit.
     func limitPrimary(until end: Moment?) { token.limitPrimary(until: end) }
@@ -42,7 +42,7 @@ final class JobRunner {
         let id: Int
         let job: Job
         let task: Task<Void, Never>
-        let outcome: PendingAnswer<JobOutcome>
+        let outcome: PendingValue<JobOutcome>
     }
 
     private var running: Running?
@@ -86,22 +86,22 @@ final class JobRunner {
     /// Runs `body` as `job`, with a new cancellation token. Returns the future outcome, or nil if another job is current.
     @discardableResult
     func start(_ job: Job, isolation: isolated any Actor = #isolation, body: @escaping () async -> JobOutcome)
-        -> PendingAnswer<JobOutcome>?
+        -> PendingValue<JobOutcome>?
     {
         guard jobs.isIdle else { return nil }
         startedCount += 1
-        let (id, token, outcome) = (startedCount, Permission(), PendingAnswer<JobOutcome>())
-        jobs.current = JobUnderway(job: job, since: now)
+        let (id, token, outcome) = (startedCount, JobToken(), PendingValue<JobOutcome>())
+        jobs.current = RunningJob(job: job, since: now)
         jobs.token = token
         board.publish()
         leaseKeeper.record(.jobStarted(job))
         let task = Task {
-            let result = await Permission.$current.withValue(token) {
+            let result = await JobToken.$current.withValue(token) {
                 _ = isolation
                 return await body()
             }
             // A failure after the cancellation does not indicate a problem with the server.
-            finish(id, with: token.isCalledOff && result != .succeeded ? .cancelled : result, isolation: isolation)
+            finish(id, with: token.isCancelled && result != .succeeded ? .cancelled : result, isolation: isolation)
         }
         running = Running(id: id, job: job, task: task, outcome: outcome)
         return outcome
@@ -113,10 +113,10 @@ final class JobRunner {
     func cancel(isolation: isolated any Actor = #isolation) async -> JobOutcome {
         if let running {
             // A demotion always completes. Cancelling its task only makes it faster.
-            if !running.job.isDemotion { jobs.token.callOff() }
+            if !running.job.isDemotion { jobs.token.cancel() }
             running.task.cancel()
             let deadline = now + Self.cancellationTimeout(for: running.job)
-            if await abandoning(by: deadline, time: time, { [task = running.task] in await task.value }) == nil {
+            if await withDeadline(deadline, time: time, { [task = running.task] in await task.value }) == nil {
                 log.error("\(running.job.name) was called off and does not end; going on without waiting for it")
                 finish(running.id, with: .cancelled)
             }
@@ -138,7 +138,7 @@ final class JobRunner {
     private func finish(_ id: Int, with outcome: JobOutcome, isolation: isolated any Actor = #isolation) {
         guard let running, running.id == id else { return }
         let job = running.job
-        if case .failed(let reason) = outcome { log.error("\(memory.current.whole(of: job).name) failed: \(reason)") }
+        if case .failed(let reason) = outcome { log.error("\(memory.current.reportedJob(for: job).name) failed: \(reason)") }
         let duration = now - (jobs.current?.since ?? now)
         flightRecord.record(.ended(job, outcome, took: duration))
         lostWALReporter.check(after: job, duration: duration)
@@ -149,7 +149,7 @@ final class JobRunner {
         }
         (self.running, finished) = (nil, (job, outcome))
         leaseKeeper.record(.jobEnded(job))
-        running.outcome.give(outcome)
+        running.outcome.resolve(outcome)
         // The rules react to the outcome immediately (HA-165).
         wakeUp.wake(.job)
     }

@@ -64,7 +64,7 @@ final class PostgresLifecycle {
             await syncReplication.prepareForPrimaryStart()
             try await suspension.startPrimary(timeout: settings.primaryStartTimeout)
             syncPlanner.beginGracePeriod()
-            await callbacks.started(as: .primary)
+            await callbacks.didStart(as: .primary)
         case .standby(let target):
             let wasLeader = memory.role == .demoted || memory.role == .primary || memory.role == .standbyLeader
             try await startStandby(
@@ -79,10 +79,10 @@ final class PostgresLifecycle {
 
     /// Runs the start callback once for a server that was already running when the agent started (HA-303).
     func announceRunningServer() async {
-        guard !postgres.isStartAnnounced, memory.current.bootstrap == .notOurs, let running = postgres.status.running
+        guard !postgres.isStartAnnounced, memory.current.bootstrap == .inactive, let running = postgres.status.running
         else { return }
         postgres.markStartAnnounced()
-        await callbacks.started(as: running.isPrimary ? .primary : standbyRole)
+        await callbacks.didStart(as: running.isPrimary ? .primary : standbyRole)
     }
 
     func restart(timeout: Duration?, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
@@ -106,22 +106,22 @@ final class PostgresLifecycle {
         if let upstream {
             try await postmaster.start(.standby(upstream), timeout: timeout)
         } else {
-            try Permission.current.requireLeadership(at: now)
+            try JobToken.current.requireLeadership(at: now)
             try await suspension.startPrimary(timeout: timeout)
             syncPlanner.beginGracePeriod()
         }
         if isLeader { citusWorker.notifyCoordinator(.afterPromote) }
         walReceiver.recordServerStart()
-        await callbacks.restarted(as: role)
+        await callbacks.didRestart(as: role)
     }
 
     /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).
     func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
         try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
         if restart {
-            await callbacks.restarted(as: memory.role)
+            await callbacks.didRestart(as: memory.role)
         } else {
-            await callbacks.reloaded(as: memory.role)
+            await callbacks.didReload(as: memory.role)
         }
     }
 
@@ -135,7 +135,7 @@ final class PostgresLifecycle {
         defer { publisher.endSyncOptOut() }
         try await slots.copySlots(names, from: member, following: upstream)
         walReceiver.recordServerStart()
-        await callbacks.restarted(as: .replica)
+        await callbacks.didRestart(as: .replica)
     }
 
     private var standbyRole: MemberRole { memory.role == .standbyLeader ? .standbyLeader : .replica }
@@ -145,6 +145,6 @@ final class PostgresLifecycle {
     {
         try await postmaster.start(.standby(upstream), timeout: config.local.postgres.startTimeout)
         walReceiver.recordServerStart()
-        if isRoleChange { await callbacks.roleChanged(to: role) } else { await callbacks.started(as: role) }
+        if isRoleChange { await callbacks.didChangeRole(to: role) } else { await callbacks.didStart(as: role) }
     }
 }

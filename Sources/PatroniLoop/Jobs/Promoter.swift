@@ -27,7 +27,7 @@ final class Promoter {
     private let upgradePlan: UpgradePlanClient
     private let citusWorker: CitusWorker
     private let flightRecord: FlightRecordKeeper
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let postmaster: any PostmasterControl
     private let replication: any ReplicationControl
     private let leaseGuard: any LeaseGuard
@@ -40,7 +40,7 @@ final class Promoter {
         jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, takeoverLists: TakeoverLists,
         heartbeats: HeartbeatService, syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner,
         upgradePlan: UpgradePlanClient, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper,
-        dcs: any ConfigurationStore, postmaster: any PostmasterControl, replication: any ReplicationControl,
+        dcs: any DCSClient, postmaster: any PostmasterControl, replication: any ReplicationControl,
         leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -87,10 +87,10 @@ final class Promoter {
             }
             let start = now
             // The script, the DCS or the whole host might have been frozen for longer than the lease.
-            let refusal = step.needsLease ? Permission.current.refusal(at: start, asPrimary: true) : nil
+            let refusal = step.needsLease ? JobToken.current.refusal(at: start, asPrimary: true) : nil
             let event = if let refusal { Promotion.Event.refused(refusal) } else { await execute(step) }
-            record.note(PromotionRecord.Step(step, event, began: start, took: now - start))
-            promotion.learn(event)
+            record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
+            promotion.record(event)
         }
     }
 
@@ -98,7 +98,7 @@ final class Promoter {
         switch step {
         case .armGuards: return await leaseGuard.obstacle.map { .guardsMissing($0) } ?? .guardsArmed
         case .runScript: return await callbacks.runPrePromote().map { .scriptFailed($0) } ?? .scriptEnded
-        case .askStore: return await verifyRace()
+        case .verifyInDCS: return await verifyRace()
         case .writeSync(let state, let version): return await claimSyncKey(state, ifVersion: version)
         case .setNames(let names): return await setInitialNames(names)
         case .claimTimeline: return await claimTimeline()
@@ -109,10 +109,10 @@ final class Promoter {
                 return .serverNotStopped(error.explanation)
             }
             return .serverStopped
-        case .releaseKey:
+        case .releaseLock:
             // A cancelled job must not release a lock that was acquired in a later race.
-            if !Permission.current.isCalledOff { await leaseKeeper.release(lastLSN: nil) }
-            return .keyReleased
+            if !JobToken.current.isCancelled { await leaseKeeper.release(lastLSN: nil) }
+            return .lockReleased
         case .pause(let duration):
             await time.sleep(until: now + duration)
             return .paused
@@ -125,20 +125,20 @@ final class Promoter {
     /// this member holds the lock.
     private func verifyRace(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         var state = cluster.lastKnown
-        if let race = lease.current.race, race.isDoubtful {
+        if let race = lease.current.race, race.needsVerification {
             let newest: Cluster
-            do throws(StoreFailure) { newest = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
-                return .storeSilent(error)
+            do throws(DCSError) { newest = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                return .dcsUnreachable(error)
             }
-            if let change = race.change(in: newest) { return .somebodyHasLed(change) }
+            if let change = race.change(in: newest) { return .interveningLeader(change) }
             leaseKeeper.record(.raceVerified)
             state = newest
-            if let refusal = Permission.current.refusal(at: now, asPrimary: true) { return .refused(refusal) }
+            if let refusal = JobToken.current.refusal(at: now, asPrimary: true) { return .refused(refusal) }
         }
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
-        let sync = (lease.current.race?.sync ?? cluster.current?.sync ?? .none).promised(syncPlanner.hasPreparedNames)
-        return .nobodyHasLed(
+        let sync = (lease.current.race?.sync ?? cluster.current?.sync ?? .none).publishable(isReady: syncPlanner.hasPreparedNames)
+        return .noInterveningLeader(
             Promotion.Terms(
                 me: me, settings: settings, sync: sync, canWaitForAny: postgres.status.running?.version ?? 0 >= 100_000)
         )
@@ -153,26 +153,26 @@ final class Promoter {
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
             if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isExposed { return nil }
-            guard state?.leader?.name == me else { return .somebodyHasLed("the leader key has changed hands") }
+            guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
             let own = takeoverLists.desiredSuccessors
             let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsDeadline())
             await heartbeats.listWasWritten(own, outcome)
             switch outcome {
             case .written: return nil
-            case .unknown(let failure): return .storeSilent(failure)
+            case .unknown(let failure): return .dcsUnreachable(failure)
             case .conflict:
-                do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
-                    return .storeSilent(error)
+                do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                    return .dcsUnreachable(error)
                 }
             }
         }
-        return .somebodyHasLed("the key successors keeps changing")
+        return .interveningLeader("the key successors keeps changing")
     }
 
     private func claimSyncKey(
         _ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation
     ) async -> Promotion.Event {
-        if lease.current.race?.taken == state {
+        if lease.current.race?.takeoverSync == state {
             syncPlanner.recordWrite(.written(nil))
             return .syncWritten(.written(nil), isOurs: true)
         }
@@ -210,7 +210,7 @@ final class Promoter {
                 return .timelineClaimed(claim)
             case .unknown(let failure): return .timelineNotClaimed("\(failure)")
             case .conflict:
-                do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
                     return .timelineNotClaimed("\(error)")
                 }
             }
@@ -228,8 +228,8 @@ final class Promoter {
             try await postmaster.promote(claim, by: now + Self.promotionTimeout, onSignalled: onSignalled)
         } catch {
             // The error is logged here, because the next step releases the lock, which cancels this job.
-            if !Permission.current.isCalledOff { log.error("PostgreSQL was not promoted: \(error)") }
-            let wasSignalled = lease.current.isPromotionTold && !Permission.current.isCalledOff
+            if !JobToken.current.isCancelled { log.error("PostgreSQL was not promoted: \(error)") }
+            let wasSignalled = lease.current.isPromotionRequested && !JobToken.current.isCancelled
             return .promotionFailed(error.explanation, wasTold: wasSignalled)
         }
         syncPlanner.beginGracePeriod()
@@ -237,7 +237,7 @@ final class Promoter {
     }
 
     private func promotionWasSignalled(isolation: isolated any Actor = #isolation) async {
-        if !Permission.current.isCalledOff { leaseKeeper.record(.promotionSignalled) }
-        await callbacks.roleChanged(to: .promoted)
+        if !JobToken.current.isCancelled { leaseKeeper.record(.promotionSignalled) }
+        await callbacks.didChangeRole(to: .promoted)
     }
 }

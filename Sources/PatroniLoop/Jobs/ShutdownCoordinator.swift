@@ -10,7 +10,7 @@ import PatroniSupport
 
 final class ShutdownCoordinator {
     /// The result of the latest stop request. It has no value while PostgreSQL is stopping.
-    private typealias StopResult = PendingAnswer<Result<Void, JobFailure>>
+    private typealias StopResult = PendingValue<Result<Void, JobFailure>>
 
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
@@ -26,8 +26,8 @@ final class ShutdownCoordinator {
     private let board: StatusBoard
     private let citusWorker: CitusWorker
     private let flightRecord: FlightRecordKeeper
-    private let dcs: any ConfigurationStore
-    private let peers: any Peers
+    private let dcs: any DCSClient
+    private let peers: any PeerClient
     private let postmaster: any PostmasterControl
     private let monitor: any ServerMonitoring
     private let callbacks: any RoleCallbacks
@@ -38,8 +38,8 @@ final class ShutdownCoordinator {
         cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory, jobs: JobStatus,
         jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
         postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
-        board: StatusBoard, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper, dcs: any ConfigurationStore,
-        peers: any Peers, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
+        board: StatusBoard, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper, dcs: any DCSClient,
+        peers: any PeerClient, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.cluster = cluster
@@ -78,7 +78,7 @@ final class ShutdownCoordinator {
         if purpose != .neverJoined { await suspension.stopIfSuspended() }
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
-        if case .stopped = result { await callbacks.stopped(as: memory.role) }
+        if case .stopped = result { await callbacks.didStop(as: memory.role) }
     }
 
     /// Stops the primary as part of the running demotion job.
@@ -90,10 +90,10 @@ final class ShutdownCoordinator {
     }
 
     private func run(_ observation: Observation, purpose: Shutdown.Purpose, isolation: isolated any Actor = #isolation)
-        async -> Shutdown.Ending
+        async -> Shutdown.Outcome
     {
         var record = ShutdownRecord(observation, purpose: purpose)
-        var shutdown = record.beginning
+        var shutdown = record.initialState
         let wasLeader = lease.isValid
         // The result is local, because the agent's shutdown can overlap a demotion that is still waiting for PostgreSQL to exit.
         let stopResult = StopResult()
@@ -106,10 +106,10 @@ final class ShutdownCoordinator {
             case .cancelJob:
                 await jobRunner.cancel()
                 event = .jobEnded
-            case .orderStop(let mode):
+            case .requestStop(let mode):
                 if wasLeader, postgres.status.isPrimary, purpose == .handingOver { await citusWorker.pauseClients() }
                 stopInBackground(mode, timeout: nil, reportingTo: stopResult)
-                event = .stopOrdered
+                event = .stopRequested
             case .watchServer(let timeout):
                 event = await waitForProgress(
                     stopResult, timeout: timeout, hasCheckpoint: hasCheckpoint, wasLeader: wasLeader)
@@ -117,10 +117,10 @@ final class ShutdownCoordinator {
                     hasCheckpoint = true
                     leaseKeeper.record(.writesStopped)
                 }
-            case .askPeers(let members):
+            case .queryPeers(let members):
                 let statuses = await peers.status(of: members, by: now + .seconds(2))
                 event = .peers(statuses, at: now)
-            case .releaseKey(let position): event = .keyReleased(await leaseKeeper.release(lastLSN: position))
+            case .releaseLock(let position): event = .lockReleased(await leaseKeeper.release(lastLSN: position))
             case .writePosition(let position):
                 _ = await dcs.writeStatus(ClusterStatus(position: position), by: now + .seconds(1))
                 event = .positionWritten
@@ -132,13 +132,13 @@ final class ShutdownCoordinator {
                 }
                 event = .memberPublished
             case .finished(let result):
-                record.note(ShutdownRecord.Step(step, nil, began: start))
+                record.append(ShutdownRecord.Step(step, nil, began: start))
                 record.took = now - observation.now
-                flightRecord.record(.letGo(record))
+                flightRecord.record(.shutdown(record))
                 return result
             }
-            record.note(ShutdownRecord.Step(step, event, began: start, took: now - start))
-            shutdown.learn(event)
+            record.append(ShutdownRecord.Step(step, event, began: start, took: now - start))
+            shutdown.record(event)
         }
     }
 
@@ -149,8 +149,8 @@ final class ShutdownCoordinator {
             _ = isolation
             do throws(JobFailure) {
                 try await postmaster.stop(mode, by: timeout.map { now + $0 })
-                result.give(.success(()))
-            } catch { result.give(.failure(error)) }
+                result.resolve(.success(()))
+            } catch { result.resolve(.failure(error)) }
         }
     }
 
@@ -163,7 +163,7 @@ final class ShutdownCoordinator {
         let deadline = timeout.map { now + $0 }
         var isEscalated = false
         while true {
-            switch stopResult.given {
+            switch stopResult.resolvedValue {
             case .success: return .serverStopped(await monitor.shutdownCheckpoint(by: now + .seconds(2)))
             case .failure(let failure): return .stopFailed(failure.explanation)
             case nil: break
@@ -171,7 +171,7 @@ final class ShutdownCoordinator {
             if !hasCheckpoint, let checkpoint = await monitor.shutdownCheckpoint(by: now + .seconds(2)) {
                 return .checkpointWritten(checkpoint, at: now)
             }
-            if let deadline, now >= deadline { return .nothingYet }
+            if let deadline, now >= deadline { return .timedOut }
             if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
                 isEscalated = true
                 log.error("the lease ends and PostgreSQL has not stopped, stopping it the hard way")

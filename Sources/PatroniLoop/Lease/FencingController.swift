@@ -39,7 +39,7 @@ final class FencingController {
     /// Updates all deadlines. The running job might be about to promote, and the fencer must be able to act without this agent.
     func leaseDidChange(from previous: LeaderLease, isSuspended: Bool) {
         limitWrites(previousLease: previous, isSuspended: isSuspended)
-        leaseGuard.leads(until: lease.current.alarm.end)
+        leaseGuard.setWatchdogDeadline(lease.current.watchdogDeadline.end)
     }
 
     /// Updates the deadlines after a change to the successors' promises or to the suspension.
@@ -49,17 +49,17 @@ final class FencingController {
     func scheduleSuspension() {
         // A time in the past would make the fencer conclude that the host has slept through it.
         let takeover = takeoverLists.allowances.earliestTakeover(from: me)
-        leaseGuard.holdsWrites(from: takeover.map { max(now, $0 - Heartbeat.margin) })
+        leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.margin) })
     }
 
-    func cancelScheduledSuspension() { leaseGuard.holdsWrites(from: nil) }
+    func cancelScheduledSuspension() { leaseGuard.setSuspensionDeadline(nil) }
 
     /// Logs and records that the fencer has killed PostgreSQL, if it has done so since the last call.
     func reportFencing() {
-        guard let fencing = leaseGuard.newStrike() else { return }
+        guard let fencing = leaseGuard.takeFencingEvent() else { return }
         let age = now - fencing.at
         log.error(
-            "the fencer ended PostgreSQL \(age.words) ago (\(fencing.processes) processes): another member could lead and this agent had not stopped it"
+            "the fencer ended PostgreSQL \(age.preciseDescription) ago (\(fencing.processes) processes): another member could lead and this agent had not stopped it"
         )
         flightRecord.record(.fenced(processes: fencing.processes, ago: age))
     }
@@ -68,12 +68,12 @@ final class FencingController {
     /// The successors' promises therefore limit the job and the fencer as the lease does, until PostgreSQL is suspended.
     private func limitWrites(previousLease: LeaderLease, isSuspended: Bool) {
         // A promotion rewrites the successor list first.
-        let promised = jobs.isPromoting ? nil : takeoverLists.allowances.successors.end(of: me)
-        jobs.limitPrimary(until: lease.current.limitForTasks.end.map { min($0, promised ?? $0) })
-        guard let limit = lease.current.news(since: previousLease, at: now) else { return }
+        let promised = jobs.isPromoting ? nil : takeoverLists.allowances.successors.writeDeadline(for: me)
+        jobs.limitPrimary(until: lease.current.limitForJobs.end.map { min($0, promised ?? $0) })
+        guard let limit = lease.current.deadlineUpdate(since: previousLease, at: now) else { return }
         // A job might start a new postmaster, which is not suspended.
         let staysSuspended = isSuspended && jobs.isIdle
-        guard let end = limit.end, let promised, lease.current.alarm != .unlimited, !staysSuspended else {
+        guard let end = limit.end, let promised, lease.current.watchdogDeadline != .unlimited, !staysSuspended else {
             return leaseGuard.allowWrites(until: limit.end)
         }
         // If the promises have expired, the suspension follows immediately. The fencer then keeps its deadline, which a previous

@@ -21,7 +21,7 @@ enum LockRequest: Equatable {
 }
 
 final class LeaderLockClient {
-    private var pendingRequest: Task<LeaderKeyAnswer, Never>?
+    private var pendingRequest: Task<LeaderLockResponse, Never>?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -32,15 +32,15 @@ final class LeaderLockClient {
     private let syncPlanner: SyncPlanner
     private let takeoverLists: TakeoverLists
     private let heartbeats: HeartbeatService
-    private let dcs: any ConfigurationStore
-    private let peers: any Peers
+    private let dcs: any DCSClient
+    private let peers: any PeerClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, publisher: StatusPublisher,
         board: StatusBoard, rollback: RollbackHandler, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists,
-        heartbeats: HeartbeatService, dcs: any ConfigurationStore, peers: any Peers, time: any TimeSource, log: Logger
+        heartbeats: HeartbeatService, dcs: any DCSClient, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -62,10 +62,10 @@ final class LeaderLockClient {
     private var now: Moment { time.now }
 
     /// Sends one request. Returns the response and, in a sealed failover, the list that was written together with the lock.
-    func send(_ kind: LockRequest, wasHeld: Bool) async -> (answer: LeaderKeyAnswer, takeover: Takeover?) {
+    func send(_ kind: LockRequest, wasHeld: Bool) async -> (answer: LeaderLockResponse, takeover: Takeover?) {
         let deadline = lease.dcsDeadline()
         let includesStatus =
-            kind == .renew(reportingLSN: true) && wasHeld && dcs.abilities.contains(.reportBesideLeader)
+            kind == .renew(reportingLSN: true) && wasHeld && dcs.capabilities.contains(.statusInLeaderObject)
         let status = includesStatus ? publisher.makeLeaderStatus() : nil
         let takeover =
             kind == .takeOver
@@ -89,7 +89,7 @@ final class LeaderLockClient {
     /// Updates the cached cluster state, which predates the response. A shutdown or switchover that follows must find a lock to
     /// release.
     func recordSuccess(
-        of attempt: LeaderLease.Question, takeover: Takeover?, isolation: isolated any Actor = #isolation
+        of attempt: LeaderLease.Request, takeover: Takeover?, isolation: isolated any Actor = #isolation
     ) {
         cluster.recordLockHeld(by: me)
         if let takeover { recordTakeover(takeover) }
@@ -125,24 +125,24 @@ final class LeaderLockClient {
         guard settings.isFailsafeModeEnabled, let others = cluster.current?.members.filter({ $0.name != me }) else {
             return
         }
-        await peers.sayFarewell(of: me, to: others, by: now + .milliseconds(300))
+        await peers.announceStepDown(of: me, to: others, by: now + .milliseconds(300))
     }
 }
 
-extension ConfigurationStore {
+extension DCSClient {
     /// Takes the leader lock from the member that holds it in the restored DCS. The request depends on a version of the key
     /// `successors` that names this member, so it fails if it is delayed beyond the next promotion, which rewrites that key.
     fileprivate func reclaimLeaderLock(in restored: Cluster?, as me: MemberName, by deadline: Moment) async
-        -> LeaderKeyAnswer
+        -> LeaderLockResponse
     {
         guard let restored, let holder = restored.leaderName else { return await acquireLeader(by: deadline) }
-        let list = TakeoverList(of: me, [], after: Heartbeat.promise)
+        let list = TakeoverList(of: me, [], after: Heartbeat.promiseDuration)
         if case .written(let version?) = await writeSuccessors(
             list, ifVersion: restored.successors.version, by: deadline)
         {
-            let answer = await succeed(holder, writing: list, ifVersion: version, by: deadline)
+            let answer = await takeOver(from: holder, writing: list, ifVersion: version, by: deadline)
             if answer != .lostTo(nil) { return answer }
         }
-        return .unknown(StoreFailure(.unavailable, "could not reclaim the leader lock from \"\(holder)\""))
+        return .unknown(DCSError(.unavailable, "could not reclaim the leader lock from \"\(holder)\""))
     }
 }

@@ -9,7 +9,7 @@ import PatroniSupport
 
 final class LeaseFile {
     /// The content of the file.
-    private var saved: LeaseNote?
+    private var saved: PersistedLease?
     /// A claim that might expire early, because `ttl` has been lowered and the next renewal shortens the lease.
     private var distrustedClaim = Lease.none
     private var isSaving = false
@@ -42,8 +42,8 @@ final class LeaseFile {
     private var now: Moment { time.now }
 
     /// Returns the lease of the previous agent process, unless it has expired.
-    func load() async -> LeaseNote? {
-        saved = await host.keptLease(of: me, in: config.local.postgres.dataDirectory)
+    func load() async -> PersistedLease? {
+        saved = await host.loadLease(of: me, in: config.local.postgres.dataDirectory)
         return saved.flatMap { now < $0.until ? $0 : nil }
     }
 
@@ -69,9 +69,9 @@ final class LeaseFile {
         if content == saved { return true }
         let directory = config.local.postgres.dataDirectory
         // If the disk is full, the file can still be removed.
-        let attempts: [LeaseNote?] = content == nil ? [nil] : [content, nil]
+        let attempts: [PersistedLease?] = content == nil ? [nil] : [content, nil]
         for attempt in attempts {
-            if await host.keep(attempt, in: directory, by: now + .seconds(1), time: time) {
+            if await host.save(attempt, in: directory, by: now + .seconds(1), time: time) {
                 saved = attempt
                 return true
             }
@@ -81,11 +81,11 @@ final class LeaseFile {
 
     /// Nil if the next agent process must not continue the lease. With sealed failover, a standby can take over before the lease
     /// expires.
-    private var desiredContent: LeaseNote? {
+    private var desiredContent: PersistedLease? {
         guard let expiry = lease.expiry, lease.current.claim != distrustedClaim,
-            case .holds = postgres.latest.directory,
+            case .initialized = postgres.latest.directory,
             !jobs.isRewritingDataDirectory, settings.takeoverKey == nil, !takeoverLists.allowances.isExposed
         else { return nil }
-        return LeaseNote(member: me, until: expiry, circle: failsafe.requiredMembers)
+        return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.requiredMembers)
     }
 }

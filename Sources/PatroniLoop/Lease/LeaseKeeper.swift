@@ -61,7 +61,7 @@ final class LeaseStatus {
 /// before the next suspension point. `LeaderLease` does the arithmetic.
 final class LeaseKeeper {
     /// The result of a request for the leader lock.
-    typealias LockResult = (outcome: LeaderKeyOutcome, claim: Lease)
+    typealias LockResult = (outcome: LeaderLockOutcome, claim: Lease)
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -73,7 +73,7 @@ final class LeaseKeeper {
     private let suspension: SuspensionController
     private let heartbeats: HeartbeatService
     private let board: StatusBoard
-    private let witness: (any AgentWitness)?
+    private let witness: (any AgentObserver)?
     private let time: any TimeSource
     private let log: Logger
 
@@ -81,7 +81,7 @@ final class LeaseKeeper {
         config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
         lockClient: LeaderLockClient, leaseFile: LeaseFile, fencing: FencingController,
         suspension: SuspensionController, heartbeats: HeartbeatService, board: StatusBoard,
-        witness: (any AgentWitness)?, time: any TimeSource, log: Logger
+        witness: (any AgentObserver)?, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -109,7 +109,7 @@ final class LeaseKeeper {
     @discardableResult
     func request(_ kind: LockRequest, isolation: isolated any Actor = #isolation) async -> LockResult {
         let started = update { [now, me, state = cluster.current] in
-            kind.joinsRace ? $0.race(by: state, at: now, me: me) : $0.askForKey(at: now, me: me)
+            kind.joinsRace ? $0.beginRace(basedOn: state, at: now, me: me) : $0.beginLockRequest(at: now, me: me)
         }
         guard let attempt = started else {
             return (.lostTo(lease.current.isReleasing ? nil : lease.failsafeLeader), .none)
@@ -117,10 +117,10 @@ final class LeaseKeeper {
         let ttl = settings.ttl
         let (answer, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
         // The response is void if the lease was abandoned while the request was in flight.
-        guard let outcome = update({ $0.learn(answer, of: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
+        guard let outcome = update({ $0.record(answer, for: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
         switch outcome {
         case .held:
-            if case .sync(let state, let sealed, _)? = takeover { update { $0.tookOver(state, from: sealed) } }
+            if case .sync(let state, let sealed, _)? = takeover { update { $0.recordTakeover(state, from: sealed) } }
             lockClient.recordSuccess(of: attempt, takeover: takeover)
             board.publish()
         case .lostTo(let other):
@@ -148,7 +148,7 @@ final class LeaseKeeper {
     /// Releases the leader lock. The lease ends before the request is sent.
     @discardableResult
     func release(lastLSN: LSN?, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
-        update { $0.release() }
+        update { $0.beginRelease() }
         if jobs.isDemoting { jobs.markIrreversible() }
         board.publish()
         let notifyPeers = bindToActor {
@@ -157,7 +157,7 @@ final class LeaseKeeper {
         }
         async let notification: Void = notifyPeers()
         let outcome = await lockClient.release(lastLSN: lastLSN)
-        update { $0.released(outcome) }
+        update { $0.endRelease(outcome) }
         cluster.recordLockReleased(by: me)
         if case .unknown(let failure) = outcome {
             log.error("the leader key could not be released, it will expire: \(failure)")
@@ -174,12 +174,12 @@ final class LeaseKeeper {
     }
 
     /// Continues the lease of the previous agent process. Returns its remaining validity, or nil if it cannot be continued.
-    func inherit(_ saved: LeaseNote, isolation: isolated any Actor = #isolation) -> Duration? {
+    func inherit(_ saved: PersistedLease, isolation: isolated any Actor = #isolation) -> Duration? {
         let remaining = saved.until - now
         guard !settings.isPaused, remaining > .zero,
-            let attempt = update({ [me] in $0.askForKey(at: saved.until - remaining, me: me) })
+            let attempt = update({ [me] in $0.beginLockRequest(at: saved.until - remaining, me: me) })
         else { return nil }
-        _ = update { $0.learn(.held(for: remaining), of: attempt, ttl: remaining) }
+        _ = update { $0.record(.held(for: remaining), for: attempt, ttl: remaining) }
         return remaining
     }
 
@@ -187,20 +187,20 @@ final class LeaseKeeper {
 
     /// Extends the lease if all members have accepted this leader. The extension is counted from the start of `attempt`.
     func extend(
-        with answers: FailsafeAnswers, to attempt: LeaderLease.Question, isolation: isolated any Actor = #isolation
+        with answers: FailsafeResponses, to attempt: LeaderLease.Request, isolation: isolated any Actor = #isolation
     ) -> Lease {
-        update { [now, settings] in $0.learn(answers, of: attempt, at: now, settings) }
+        update { [now, settings] in $0.record(answers, for: attempt, at: now, settings) }
     }
 
     /// Commits this member not to request the leader lock until the promise expires.
     func recordPromise(_ promise: FailsafePromise, isolation: isolated any Actor = #isolation) {
-        update { $0.promise(promise) }
+        update { $0.recordPromise(promise) }
     }
 
     // MARK: Observations
 
     func observe(_ state: Cluster, isolation: isolated any Actor = #isolation) {
-        update { [me] in $0.look(at: state, me: me) }
+        update { [me] in $0.observe(state, me: me) }
         // A standby has taken over before the lease expired. If the fencer has already killed PostgreSQL, no demotion follows
         // that would end the lease.
         if let leader = state.leader?.name, leader != me, lease.isValid,
@@ -211,7 +211,7 @@ final class LeaseKeeper {
     }
 
     func observe(_ status: ServerStatus, mayWrite: Bool, isStopping: Bool, isolation: isolated any Actor = #isolation) {
-        update { $0.look(at: status, mayWrite: mayWrite, isStopping: isStopping) }
+        update { $0.observe(status, mayWrite: mayWrite, isStopping: isStopping) }
     }
 
     /// Adapts the lease to changed settings. The lease file is updated before the first renewal with those settings, because the
@@ -246,16 +246,16 @@ final class LeaseKeeper {
     func record(_ event: Event, isolation: isolated any Actor = #isolation) {
         update { [now] lease in
             switch event {
-            case .peersKnown: lease.hasHadOthers()
-            case .jobStarted(let job): lease.begins(job)
-            case .jobCancelling: lease.taskIsCalledOff()
-            case .jobEnded(let job): lease.ends(job)
-            case .raceVerified: lease.nobodyHasLed()
-            case .syncKeyOwned: lease.syncIsOurs()
-            case .promotionSignalled: lease.promotionIsTold()
-            case .leadershipEstablished: lease.leads(at: now)
-            case .writesStopped: lease.hasStoppedWriting()
-            case .fencingUnneeded: lease.leaveServerAlone()
+            case .peersKnown: lease.recordOtherMembers()
+            case .jobStarted(let job): lease.recordJobStart(job)
+            case .jobCancelling: lease.recordJobCancellation()
+            case .jobEnded(let job): lease.recordJobEnd(job)
+            case .raceVerified: lease.recordNoInterveningLeader()
+            case .syncKeyOwned: lease.recordOwnSyncWrite()
+            case .promotionSignalled: lease.recordPromotionRequest()
+            case .leadershipEstablished: lease.finishRace(at: now)
+            case .writesStopped: lease.recordLastWALRecord()
+            case .fencingUnneeded: lease.disarm()
             }
         }
     }
@@ -268,7 +268,7 @@ final class LeaseKeeper {
         let result = change(&lease.current)
         let isClaimChanged = lease.current.claim != previous.claim
         if isClaimChanged {
-            witness?.believes(in: lease.current.claim)
+            witness?.didUpdateLease(to: lease.current.claim)
             // After the agent was frozen, the response to a renewal can revive an expired lease. The standbys' promises must then
             // limit writes again.
             heartbeats.startIfNeeded()

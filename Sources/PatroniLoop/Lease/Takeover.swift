@@ -23,7 +23,7 @@ enum Takeover: Sendable {
         } else if cluster.sync.leader?.matches(me) == true {
             self = .sync(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
-            let sealed = cluster.syncOfSealed(and: me).promised(hasStandbyNames)
+            let sealed = cluster.sealedSyncState(including: me).publishable(isReady: hasStandbyNames)
             let terms = Promotion.Terms(me: me, settings: settings, sync: sealed, canWaitForAny: true)
             self = .sync(terms.nextSync, sealed: sealed, version: version)
         }
@@ -37,11 +37,11 @@ enum Takeover: Sendable {
         }
     }
 
-    func send(to dcs: any ConfigurationStore, by deadline: Moment) async -> LeaderKeyAnswer {
+    func send(to dcs: any DCSClient, by deadline: Moment) async -> LeaderLockResponse {
         switch self {
         case .sync(let state, _, let version): await dcs.takeOver(state, ifVersion: version, by: deadline)
         case .successors(let list, let leader, let version):
-            await dcs.succeed(leader, writing: list, ifVersion: version, by: deadline)
+            await dcs.takeOver(from: leader, writing: list, ifVersion: version, by: deadline)
         }
     }
 }

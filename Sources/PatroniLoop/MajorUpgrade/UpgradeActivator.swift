@@ -11,13 +11,13 @@ final class UpgradeActivator {
     private let lease: LeaseStatus
     private let applier: ConfigurationApplier
     private let stateFiles: StateFiles
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let upgrader: any MajorUpgrading
     private let time: any TimeSource
 
     init(
         cluster: ClusterCache, lease: LeaseStatus, applier: ConfigurationApplier, stateFiles: StateFiles,
-        dcs: any ConfigurationStore, upgrader: any MajorUpgrading, time: any TimeSource
+        dcs: any DCSClient, upgrader: any MajorUpgrading, time: any TimeSource
     ) {
         self.cluster = cluster
         self.lease = lease
@@ -54,7 +54,7 @@ final class UpgradeActivator {
     func findUpgradedBinaries() async throws(JobFailure) -> FilePath? {
         guard let state = cluster.current, let plan = state.upgrade, plan.isOpen, state.identifier == plan.newIdentifier
         else { return nil }
-        return try await upgrader.findBinaries(plan.question, by: now + .seconds(20))
+        return try await upgrader.findBinaries(plan.request, by: now + .seconds(20))
     }
 
     /// Must precede a clone, because the old version's binaries cannot clone the upgraded cluster.

@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class UpgradeCleanup {
-    private var replicaProgress = SecondCopy()
+    private var replicaProgress = UpgradedReplicaTracker()
     private var isAnalyzing = false
 
     private let cluster: ClusterCache
@@ -53,8 +53,8 @@ final class UpgradeCleanup {
 
     private func analyzeIfNeeded(isolation: isolated any Actor = #isolation) {
         guard let plan = cluster.current?.upgrade, plan.step != .done, jobs.isIdle,
-            case .holds(let control) = postgres.latest.directory,
-            plan.task(own: control.systemIdentifier, leads: postgres.status.isPrimary && lease.isValid) == .analyze,
+            case .initialized(let control) = postgres.latest.directory,
+            plan.task(own: control.systemIdentifier, isLeader: postgres.status.isPrimary && lease.isValid) == .analyze,
             !isAnalyzing
         else { return }
         isAnalyzing = true
@@ -69,8 +69,8 @@ final class UpgradeCleanup {
 
     /// The upgrade is completed even if ANALYZE fails, because missing statistics only make queries slow.
     private func analyze(_ plan: MajorUpgrade) async throws(JobFailure) {
-        let plan = plan.step == .analyze ? plan : try await upgradePlan.advance(plan, to: plan.at(.analyze))
-        var done = plan.at(.done)
+        let plan = plan.step == .analyze ? plan : try await upgradePlan.advance(plan, to: plan.advanced(to: .analyze))
+        var done = plan.advanced(to: .done)
         do throws(JobFailure) { try await upgrader.analyze(by: now + UpgradePlanClient.stepTimeout) } catch {
             let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
             log.error("\(advice)")

@@ -19,7 +19,7 @@ final class UpgradeCoordinator {
     private let lifecycle: PostgresLifecycle
     private let checkpointer: Checkpointer
     private let citusWorker: CitusWorker
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let upgrader: any MajorUpgrading
     private let postmaster: any PostmasterControl
     private let monitor: any ServerMonitoring
@@ -29,7 +29,7 @@ final class UpgradeCoordinator {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, jobs: JobStatus,
         lease: LeaseStatus, upgradePlan: UpgradePlanClient, upgradeActivator: UpgradeActivator,
-        lifecycle: PostgresLifecycle, checkpointer: Checkpointer, citusWorker: CitusWorker, dcs: any ConfigurationStore,
+        lifecycle: PostgresLifecycle, checkpointer: Checkpointer, citusWorker: CitusWorker, dcs: any DCSClient,
         upgrader: any MajorUpgrading, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
         time: any TimeSource, log: Logger
     ) {
@@ -55,23 +55,23 @@ final class UpgradeCoordinator {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    func rehearse(_ request: UpgradeQuestion) async -> UpgradeReport {
+    func rehearse(_ request: UpgradeRequest) async -> UpgradeReport {
         if let obstacle = await findObstacle() { return UpgradeReport([UpgradeFinding(.obstacle, obstacle)]) }
-        return await upgrader.checkUpgrade(request, by: now + UpgradeQuestion.rehearsalTimeout)
+        return await upgrader.checkUpgrade(request, by: now + UpgradeRequest.rehearsalTimeout)
     }
 
     /// Runs the upgrade job. If it fails before the commit point, the old cluster starts again.
     func upgrade(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        guard let requested = try await upgradePlan.read(), requested.isWanted else { return }
+        guard let requested = try await upgradePlan.read(), requested.needsConversion else { return }
         let plan = try await upgradePlan.advance(requested, to: requested.begun(by: me))
-        if !plan.isWanted { throw JobFailure(plan.text) }
+        if !plan.needsConversion { throw JobFailure(plan.text) }
         do throws(JobFailure) { try await convertUnlessAborted(plan) } catch {
             await rollBack(because: error)
             throw error
         }
         do throws(JobFailure) {
             try await upgradeActivator.activate()
-            try Permission.current.requireLeadership(at: now)
+            try JobToken.current.requireLeadership(at: now)
             try await lifecycle.start(.primary)
             await cancelPendingSwitchover()
         } catch {
@@ -88,7 +88,7 @@ final class UpgradeCoordinator {
             let state = try? await dcs.readNewest(by: lease.dcsDeadline())
         else { return false }
         do throws(JobFailure) {
-            switch MajorUpgrade.fate(of: converted, by: state.upgrade) {
+            switch MajorUpgrade.leftoverAction(for: converted, by: state.upgrade) {
             case .open:
                 try await upgradeActivator.activate()
                 if state.upgrade?.step == .open { await cancelPendingSwitchover() }
@@ -138,18 +138,18 @@ final class UpgradeCoordinator {
         if let obstacle = await findObstacle() { throw JobFailure(obstacle) }
         let lastTimeline = [cluster.current?.timeline, cluster.current?.claimedTimeline].compactMap(\.self).max()
         try await upgrader.prepareUpgrade(
-            initial.question, lastTimeline: lastTimeline, by: now + UpgradePlanClient.stepTimeout)
-        guard case .holds(let control) = postgres.latest.directory else {
+            initial.request, lastTimeline: lastTimeline, by: now + UpgradePlanClient.stepTimeout)
+        guard case .initialized(let control) = postgres.latest.directory else {
             throw JobFailure("could not read the data directory")
         }
         await checkpointer.checkpointBeforeStop()
-        var plan = try await upgradePlan.advance(initial, to: initial.at(.stop))
+        var plan = try await upgradePlan.advance(initial, to: initial.advanced(to: .stop))
         if lease.isValid { await citusWorker.pauseClients() }
         // An abort must not leave the server in the middle of its shutdown.
-        let token = Permission.current
+        let token = JobToken.current
         try await ChildJob { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
-            .finish(forwardingCancellation: { token.isCalledOff })
-        plan = try await upgradePlan.advance(plan, to: plan.at(.convert))
+            .finish(forwardingCancellation: { token.isCancelled })
+        plan = try await upgradePlan.advance(plan, to: plan.advanced(to: .convert))
         let result = try await upgrader.convertCluster(by: now + UpgradePlanClient.stepTimeout)
         var committed = plan.opened(result.identifier, insteadOf: control.systemIdentifier)
         (committed.oldTimeline, committed.advice) = (result.oldTimeline, result.advice)
@@ -176,7 +176,7 @@ final class UpgradeCoordinator {
         guard let request = (try? await dcs.readNewest(by: lease.dcsDeadline()))?.failover,
             request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true
         else { return }
-        log.warning("cancelling the pending \(request.word): no other member has the upgraded cluster yet")
+        log.warning("cancelling the pending \(request.operationName): no other member has the upgraded cluster yet")
         _ = await dcs.writeFailover(nil, ifVersion: request.version, by: lease.dcsDeadline())
     }
 }

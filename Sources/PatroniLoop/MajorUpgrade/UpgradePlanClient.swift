@@ -13,12 +13,12 @@ final class UpgradePlanClient {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let lease: LeaseStatus
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, dcs: any ConfigurationStore,
+        config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, dcs: any DCSClient,
         time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -33,7 +33,7 @@ final class UpgradePlanClient {
     private var now: Moment { time.now }
 
     func read() async throws(JobFailure) -> MajorUpgrade? {
-        do throws(StoreFailure) { return try await dcs.readNewest(by: lease.dcsDeadline()).upgrade } catch {
+        do throws(DCSError) { return try await dcs.readNewest(by: lease.dcsDeadline()).upgrade } catch {
             throw JobFailure("the store doesn't tell the plan: \(error)")
         }
     }
@@ -42,7 +42,7 @@ final class UpgradePlanClient {
     /// changed the plan, or if this member has lost the leader lock.
     func advance(_ current: MajorUpgrade, to next: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
         while true {
-            try Permission.current.requireLeadership(at: now)
+            try JobToken.current.requireLeadership(at: now)
             if Task.isCancelled { throw JobFailure("the upgrade was cancelled") }
             if case .written = await dcs.writeUpgrade(next, over: current, by: lease.dcsDeadline()) { break }
             // The write might have succeeded even though its response was lost.
@@ -60,7 +60,7 @@ final class UpgradePlanClient {
 
     /// Marks the upgrade as failed before its commit point. A member that has lost the leader lock leaves the plan to its successor.
     func reportFailure(_ reason: String) async {
-        guard Permission.current.refusal(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.isWanted,
+        guard JobToken.current.refusal(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.needsConversion,
             plan.leader == me
         else { return }
         _ = await dcs.writeUpgrade(plan.failed(reason), over: plan, by: lease.dcsDeadline())
@@ -77,7 +77,7 @@ final class UpgradePlanClient {
     /// Takes over an uncommitted plan before this replica is promoted with the old data. The former leader might still be running
     /// pg_upgrade, and can then no longer commit. Returns nil, or the reason why the promotion must not proceed.
     func takeOverPendingUpgrade() async -> String? {
-        guard let plan = cluster.current?.upgrade, plan.isWanted else { return nil }
+        guard let plan = cluster.current?.upgrade, plan.needsConversion else { return nil }
         let outcome = await dcs.writeUpgrade(plan.begun(by: me), over: plan, by: lease.dcsDeadline())
         return outcome.isWritten ? nil : "the plan of the major upgrade has changed, or the store doesn't tell"
     }

@@ -19,7 +19,7 @@ final class ClusterObserver {
     private let takeoverLists: TakeoverLists
     private let leaderMonitor: LeaderMonitor
     private let walReceiver: WALReceiverMonitor
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let time: any TimeSource
     private let log: Logger
 
@@ -28,7 +28,7 @@ final class ClusterObserver {
         leaseKeeper: LeaseKeeper,
         applier: ConfigurationApplier, rollback: RollbackHandler, failsafe: FailsafeMembership,
         takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, walReceiver: WALReceiverMonitor,
-        dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+        dcs: any DCSClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -51,18 +51,18 @@ final class ClusterObserver {
     private var now: Moment { time.now }
 
     /// Reads the DCS for the cycle that began at `start` (HA-019).
-    func observe(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> StoreView {
-        do throws(StoreFailure) {
+    func observe(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> DCSView {
+        do throws(DCSError) {
             let state = try await readDetectingRollback(by: lease.dcsDeadline())
             await distribute(state, requestedAt: start)
             return .cluster(state)
         } catch {
             cluster.markUnreachable()
-            return .silent(error)
+            return .unreachable(error)
         }
     }
 
-    private func readDetectingRollback(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+    private func readDetectingRollback(by deadline: Moment) async throws(DCSError) -> Cluster {
         let (known, start) = (rollback.knownState, now)
         var state = try await read(by: deadline)
         if known.isAhead(of: state) {
@@ -75,7 +75,7 @@ final class ClusterObserver {
 
     /// Uses the watch cache while the cluster is stable. After a DCS outage, in a leader race and during a promotion, the state
     /// is read from the DCS servers.
-    private func read(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+    private func read(by deadline: Moment) async throws(DCSError) -> Cluster {
         if cluster.current != nil, lease.current.race == nil, !jobs.isPromoting {
             let cached = try await dcs.readCluster(by: deadline)
             if isStable(cached) { return cached }
@@ -95,8 +95,8 @@ final class ClusterObserver {
     private func distribute(_ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation)
         async
     {
-        if state.complaints != cluster.current?.complaints {
-            for complaint in state.complaints { log.warning("In the store: \(complaint)") }
+        if state.warnings != cluster.current?.warnings {
+            for complaint in state.warnings { log.warning("In the store: \(complaint)") }
         }
         cluster.recordRead(state, at: time.wallTime)
         leaseKeeper.observe(state)

@@ -12,13 +12,13 @@ final class EventWatcher {
     private let postgres: PostgresStateCache
     private let leaderMonitor: LeaderMonitor
     private let wakeUp: WakeUpSignal
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let monitor: any ServerMonitoring
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, leaderMonitor: LeaderMonitor,
-        wakeUp: WakeUpSignal, dcs: any ConfigurationStore, monitor: any ServerMonitoring, time: any TimeSource
+        wakeUp: WakeUpSignal, dcs: any DCSClient, monitor: any ServerMonitoring, time: any TimeSource
     ) {
         self.config = config
         self.cluster = cluster
@@ -45,11 +45,11 @@ final class EventWatcher {
 
     /// Changes to the leader lock, the settings and requests always start a cycle. Other changes start one only if this member
     /// depends on them (DCS-104).
-    private func handle(_ change: StoreChange, isolation: isolated any Actor = #isolation) {
+    private func handle(_ change: DCSChange, isolation: isolated any Actor = #isolation) {
         let leader = cluster.current?.leader?.name
         switch change {
         case .leader: wakeUp.wake(.leaderKey)
-        case .configuration, .failover, .sync, .initialize, .upgrade, .missedSome: wakeUp.wake(.dcs)
+        case .configuration, .failover, .sync, .initialize, .upgrade, .eventsMissed: wakeUp.wake(.dcs)
         // Permanent slots on a replica track the leader's slots, so that their consumers receive few duplicates after a failover.
         case .status: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcs) }
         case .member(let name):
@@ -58,7 +58,7 @@ final class EventWatcher {
             if cluster.current?.hasMember(name) != true { return wakeUp.wake(.member) }
             // The leader's member key is irrelevant while this replica is streaming from the leader.
             let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
-            let tracksStandbys = (settings.managesSynchronousStandbys || settings.sealsAlways) && leader == me
+            let tracksStandbys = (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
             // The other member might also have lost contact with the leader, or might have sealed.
             let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
             guard isAwaitedLeader || tracksStandbys || isLeaderSuspect else { return }

@@ -54,20 +54,20 @@ final class ObservationBuilder {
 
     /// Returns an observation of the cached state.
     func current(ignoringJob: Bool = false) -> Observation {
-        let unread = StoreFailure(.unreachable, "the store has not been read yet")
-        return observation(of: cluster.current.map(StoreView.cluster) ?? .silent(unread), ignoringJob: ignoringJob)
+        let unread = DCSError(.unreachable, "the store has not been read yet")
+        return observation(of: cluster.current.map(DCSView.cluster) ?? .unreachable(unread), ignoringJob: ignoringJob)
     }
 
-    func observation(of view: StoreView, ignoringJob: Bool = false) -> Observation {
+    func observation(of view: DCSView, ignoringJob: Bool = false) -> Observation {
         let server = postgres.latest
         var observation = Observation(
-            now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, store: view,
+            now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, dcs: view,
             lastClusterWithLeader: cluster.lastWithLeader, directory: server.directory, server: server.status,
-            ownBeginning: server.beginning, job: ignoringJob ? nil : jobs.current, lease: lease.current.claim,
+            timelineOrigin: server.timelineOrigin, job: ignoringJob ? nil : jobs.current, lease: lease.current.claim,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
             missingSlots: server.missingSlots, isShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
         observation.streamObstacle = walReceiver.obstacle
-        observation.watchdogProblem = leaseGuard.defect
+        observation.watchdogProblem = leaseGuard.failureReason
         observation.sealing = seals.view
         observation.nameConflict = duplicates.conflict
         observation.rollback = cluster.rollbackDetector.rollback
@@ -77,8 +77,8 @@ final class ObservationBuilder {
     }
 
     /// Returns the job that an operator's request would start in the cached state, or the reason for refusing the request.
-    func evaluate(_ request: OperatorRequest) -> OperatorAnswer {
-        request.answer(current(), memory.current, isRestartPending: !postgres.latest.pendingRestart.isEmpty)
+    func evaluate(_ request: OperatorRequest) -> OperatorRequestOutcome {
+        request.evaluate(current(), memory.current, isRestartPending: !postgres.latest.pendingRestart.isEmpty)
     }
 
     /// Returns the server that this member should replicate from.

@@ -7,7 +7,7 @@ import PatroniSupport
 
 final class PostgresObserver {
     /// A query that has not returned yet. No second query is started while it is pending.
-    private var pendingQuery: PendingAnswer<ServerLook>?
+    private var pendingQuery: PendingValue<ServerObservation>?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -45,16 +45,16 @@ final class PostgresObserver {
 
     /// Returns the state of PostgreSQL, which is `unresponsive` if the query times out. The lease is updated immediately, because
     /// an unresponsive DCS can delay the rest of the cycle.
-    func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerLook {
+    func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
         let deadline = start + Timeouts.query
-        let timedOut = ServerLook(
+        let timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("PostgreSQL could not be looked at in time"),
             slots: postgres.latest.slots, pendingRestart: postgres.latest.pendingRestart)
         // The result of a pending query predates this cycle, so a new query follows it.
         if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }
         let timeline = cluster.current?.leaderMember?.timeline
-        let query = PendingAnswer<ServerLook>()
-        Task { [monitor] in query.give(await monitor.observe(leaderTimeline: timeline, by: deadline)) }
+        let query = PendingValue<ServerObservation>()
+        Task { [monitor] in query.resolve(await monitor.observe(leaderTimeline: timeline, by: deadline)) }
         pendingQuery = query
         guard let state = await query.value(by: deadline + Timeouts.queryGrace, time: time) else { return timedOut }
         pendingQuery = nil
@@ -62,7 +62,7 @@ final class PostgresObserver {
         return state
     }
 
-    private func updateLease(with state: ServerLook, isolation: isolated any Actor = #isolation) {
+    private func updateLease(with state: ServerObservation, isolation: isolated any Actor = #isolation) {
         // A standby with a promotion request can open as a primary at any moment, so the fencer's deadline must stay.
         let status = state.hasPromotionRequest && state.status.running != nil ? .starting : state.status
         suspension.observe(isSuspended: state.isSuspended, isStopped: status == .stopped)

@@ -5,7 +5,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class PostgresStateCache {
-    private(set) var latest = ServerLook(directory: .empty, status: .stopped)
+    private(set) var latest = ServerObservation(directory: .empty, status: .stopped)
     /// When the status query of the last cycle began.
     private(set) var observedAt: Moment
     /// Whether a replica creation method works without a leader. It is updated only while the data directory is empty.
@@ -27,7 +27,7 @@ final class PostgresStateCache {
     func retryDelay(loopWait: Duration) -> Duration { status.refusal == nil ? .seconds(1) : loopWait }
 
     /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
-    func record(_ state: ServerLook, queriedAt start: Moment? = nil) {
+    func record(_ state: ServerObservation, queriedAt start: Moment? = nil) {
         latest = state
         if let start { observedAt = start }
     }

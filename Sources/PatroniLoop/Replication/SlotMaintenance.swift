@@ -40,7 +40,7 @@ final class SlotMaintenance {
         else { return }
         isReconciling = true
         let isLeader = state.leader?.name == me
-        let desired = SlotWishes(
+        let desired = SlotRequirements(
             cluster: state, me: me, tags: config.local.tags, settings: settings, isLeader: isLeader,
             mayCleanHorizons: !state.isUnlocked && (!isLeader || postgres.status.isPrimary))
         Task {

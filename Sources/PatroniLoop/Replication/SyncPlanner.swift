@@ -27,9 +27,9 @@ final class SyncPlanner {
 
     var lastWrittenVersion: KeyVersion? { plan.lastWritten }
     /// Whether this leader has attempted a change since the last reset.
-    var hasAttemptedChange: Bool { plan.hasTried }
+    var hasAttemptedChange: Bool { plan.hasAttemptedWrite }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
-    var hasPreparedNames: Bool { plan.isReady }
+    var hasPreparedNames: Bool { plan.isPreparedForPromotion }
 
     /// Returns the next step towards the desired state, and logs the standbys that have newly become a problem.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
@@ -38,14 +38,14 @@ final class SyncPlanner {
             graceUntil: graceUntil)
         let previous = plan
         let step = plan.step(view)
-        for stream in status.streams where plan.progress.isStalled(stream.name) {
-            guard !stream.isStranger, !previous.progress.isStalled(stream.name) else { continue }
-            let timeout = ConfirmationProgress.patience(settings).wholeSeconds
+        for stream in status.streams where plan.stallDetector.isStalled(stream.name) {
+            guard !stream.isImpostor, !previous.stallDetector.isStalled(stream.name) else { continue }
+            let timeout = StalledStandbyDetector.timeout(settings).wholeSeconds
             log.warning(
                 "\(stream.name) is connected but has confirmed nothing for \(timeout) s: commits shall not wait for it until it has caught up"
             )
         }
-        for name in plan.strangers where !previous.strangers.contains(name) {
+        for name in plan.impostors where !previous.impostors.contains(name) {
             log.warning(
                 "something that is not \(name) streams under its name: commits wait for both, as PostgreSQL can't tell them apart. Give it an application_name of its own"
             )
@@ -54,10 +54,10 @@ final class SyncPlanner {
     }
 
     /// Records the outcome of a write to `/sync`.
-    func recordWrite(_ outcome: WriteOutcome) { plan.learned(outcome) }
-    func recordNamesApplied(_ names: SynchronousNames) { plan.namesWereSet(names) }
-    func recordNamesFailure() { plan.namesWereNotSet() }
-    func recordPreparedNames(_ names: SynchronousStandbyNames) { plan.isReady = names.isSomebody }
+    func recordWrite(_ outcome: WriteOutcome) { plan.recordWrite(outcome) }
+    func recordNamesApplied(_ names: SynchronousNames) { plan.recordNamesApplied(names) }
+    func recordNamesFailure() { plan.recordNamesUnconfirmed() }
+    func recordPreparedNames(_ names: SynchronousStandbyNames) { plan.isPreparedForPromotion = names.requiresStandby }
 
     /// Gives the synchronous standbys one `loop_wait` to reconnect after a start or a promotion.
     func beginGracePeriod() { graceUntil = now + settings.loopWait }
@@ -66,8 +66,8 @@ final class SyncPlanner {
 
     /// Resets the plan, but keeps the names that this standby has prepared.
     func resetForPromotion() {
-        let isReady = plan.isReady
+        let isReady = plan.isPreparedForPromotion
         reset()
-        plan.isReady = isReady
+        plan.isPreparedForPromotion = isReady
     }
 }

@@ -22,7 +22,7 @@ final class SyncReplicationManager {
     private let heartbeats: HeartbeatService
     private let board: StatusBoard
     private let wakeUp: WakeUpSignal
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let synchronous: any SynchronousCommitControl
     private let time: any TimeSource
     private let log: Logger
@@ -30,7 +30,7 @@ final class SyncReplicationManager {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, jobs: JobStatus,
         lease: LeaseStatus, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, heartbeats: HeartbeatService,
-        board: StatusBoard, wakeUp: WakeUpSignal, dcs: any ConfigurationStore,
+        board: StatusBoard, wakeUp: WakeUpSignal, dcs: any DCSClient,
         synchronous: any SynchronousCommitControl, time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -63,7 +63,7 @@ final class SyncReplicationManager {
             state.sync.standbys.isEmpty, let grace = syncPlanner.graceUntil,
             now < grace - settings.loopWait + .seconds(3)
         else { return false }
-        return state.members.contains { $0.name != me && $0.isRunning && $0.tags.maySync }
+        return state.members.contains { $0.name != me && $0.isRunning && $0.tags.canBeSynchronous }
     }
 
     /// Takes steps until the desired state or `deadline` is reached, even in maintenance mode (HA-168). Returns the delay until
@@ -105,7 +105,7 @@ final class SyncReplicationManager {
     {
         // `/sync` guarantees that no acknowledged commit is lost, which a takeover through `successors` would violate.
         if !state.isEmpty, takeoverLists.allowances.successors.isExposed {
-            return .unknown(StoreFailure(.unavailable, "standbys that commits don't wait for may still take over"))
+            return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsDeadline())
         syncPlanner.recordWrite(outcome)
@@ -182,15 +182,15 @@ final class SyncReplicationManager {
         let list = names.names.map(\.text)
         if settings.synchronousMode == .quorum {
             log.info(
-                "Setting synchronous replication to \(names.hasAnybody ? 0 : names.count) of \(list.count) (\(list.joined(separator: ", ")))"
+                "Setting synchronous replication to \(names.hasWildcard ? 0 : names.count) of \(list.count) (\(list.joined(separator: ", ")))"
             )
-            if names.hasAnybody {
+            if names.hasWildcard {
                 log.warning(
                     "Replication factor 2 requested, but 0 synchronous standbys available. Commits will be delayed.")
             }
             return
         }
-        if names.hasAnybody { log.warning("No standbys available!") }
+        if names.hasWildcard { log.warning("No standbys available!") }
         log.info("Assigning synchronous standby status to [\(list.map { "'\($0)'" }.joined(separator: ", "))]")
     }
 
@@ -256,11 +256,11 @@ final class SyncReplicationManager {
 
     /// Every member that `/sync` might list. These names are used until the DCS responds.
     private var allCandidateNames: SynchronousNames {
-        let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.maySync }.map(\.name)
+        let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.canBeSynchronous }.map(\.name)
         return others.isEmpty ? minimalNames : .all(others)
     }
 
-    private var minimalNames: SynchronousNames { settings.isSynchronousModeStrict ? .anybody : .nobody }
+    private var minimalNames: SynchronousNames { settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
 }
 
 extension SynchronousReplication.Cause {
@@ -275,12 +275,12 @@ extension SynchronousReplication.Cause {
         case .mismatch:
             return "Inconsistent state between synchronous_standby_names = \(list(new)) and /sync = \(list(old)) key "
                 + "detected, updating synchronous replication key..."
-        case .settling where old.standbys == new.standbys && old.quorum == new.quorum:
+        case .invalidatingPendingWrite where old.standbys == new.standbys && old.quorum == new.quorum:
             return "Writing the synchronous replication key anew: an earlier write may still be on its way"
         case .quorum:
             return "Setting leader to \(me), quorum to \(new.quorum) of \(new.standbys.count) "
                 + "(\(new.standbys.map(\.text).joined(separator: ", ")))"
-        case .shrinking, .settling:
+        case .shrinking, .invalidatingPendingWrite:
             return "Updating synchronous privilege temporarily from \(list(old)) to \(list(new))"
         case .confirmed: return "Synchronous standby status assigned to \(list(new))"
         }

@@ -16,13 +16,13 @@ final class SyncStandbyOptOut {
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
     private let requests: RequestQueue
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, requests: RequestQueue,
-        dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+        dcs: any DCSClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -41,7 +41,7 @@ final class SyncStandbyOptOut {
     /// `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because PostgreSQL keeps running.
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
-            config.local.tags.maySync, postgres.status.running != nil, isSynchronousStandby(in: cluster.current)
+            config.local.tags.canBeSynchronous, postgres.status.running != nil, isSynchronousStandby(in: cluster.current)
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2

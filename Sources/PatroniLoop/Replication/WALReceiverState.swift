@@ -56,7 +56,7 @@ struct WALReceiverState {
     /// Returns true, and records the attempt, if the receiver has been stalled and undiagnosed for `interval`.
     mutating func beginDiagnosis(at now: Moment, every interval: Duration) -> Bool {
         // The upstream server logs every attempt, and WAL that has been removed does not come back.
-        let retryInterval = if case .logRemoved = obstacle { max(interval, .seconds(60)) } else { interval }
+        let retryInterval = if case .walRemoved = obstacle { max(interval, .seconds(60)) } else { interval }
         guard let stalledSince, now - stalledSince >= interval, diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
         else { return false }
         diagnosedAt = now

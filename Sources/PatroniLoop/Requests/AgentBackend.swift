@@ -26,8 +26,8 @@ package struct AgentBackend: APIBackend {
         return await ports.server.monitor.read(leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
     }
 
-    package func tryWriting(_ kind: WriteTrialKind) async -> WriteReport? {
-        await ports.server.monitor.probeWrite(kind, by: ports.time.now + kind.limit)
+    package func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
+        await ports.server.monitor.probeWrite(kind, by: ports.time.now + kind.timeout)
     }
 
     package func flightLog() async -> FlightLog { await agent.flightLog }
@@ -42,8 +42,8 @@ package struct AgentBackend: APIBackend {
         let keeper = await agent.configuration
         let local = await offPool(by: deadline, time: ports.time) { keeper.loader.layers() } ?? nil
         var sources = SettingSources(
-            dynamic: keeper.dynamic, file: local?.file ?? keeper.tree, environment: local?.environment ?? [:])
-        sources.inUse = keeper.tree
+            dynamic: keeper.dynamic, file: local?.file ?? keeper.localTree, environment: local?.environment ?? [:])
+        sources.appliedLocal = keeper.localTree
         sources.stored = await agent.cluster?.configuration?.values
         if let parameter = SettingExplanation.parameter(setting) {
             sources.running = await ports.server.configuration.parameter(
@@ -52,7 +52,7 @@ package struct AgentBackend: APIBackend {
         return SettingExplanation(setting, sources)
     }
 
-    package func readCluster() async throws(StoreFailure) -> Cluster { try await ports.dcs.readCluster(by: deadline) }
+    package func readCluster() async throws(DCSError) -> Cluster { try await ports.dcs.readCluster(by: deadline) }
 
     package func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome {
         await ports.dcs.writeConfiguration(values, ifVersion: ifVersion, by: deadline)
@@ -88,17 +88,17 @@ package struct AgentBackend: APIBackend {
         return await agent.reinitialize(force: force, fromLeader: fromLeader)
     }
 
-    package func examine(_ question: UpgradeQuestion) async -> UpgradeReport {
+    package func checkUpgrade(_ question: UpgradeRequest) async -> UpgradeReport {
         await agent.rehearseUpgrade(question)
     }
 
-    package func take(_ notice: CitusNotice) async { await agent.handleCitusNotice(notice) }
-    package func playDead() async -> String? { await agent.startDrill() }
+    package func handle(_ notice: CitusNotice) async { await agent.handleCitusNotice(notice) }
+    package func simulateFailure() async -> String? { await agent.startDrill() }
 
-    package func failsafe(_ notice: FailsafeNotice) async -> FailsafeAnswer { await agent.handleFailsafe(notice) }
-    package func heartbeat(of leader: MemberName, on version: KeyVersion?) async -> HeartbeatAnswer {
+    package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent { await agent.handleFailsafe(notice) }
+    package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         await agent.handleHeartbeat(from: leader, version: version)
     }
-    package func farewell(of leader: MemberName) async { await agent.handleStepDown(of: leader) }
-    package func heardLeader() async -> MemberName? { await agent.responsiveLeader }
+    package func handleStepDown(of leader: MemberName) async { await agent.handleStepDown(of: leader) }
+    package func reachableLeader() async -> MemberName? { await agent.responsiveLeader }
 }

@@ -24,7 +24,7 @@ final class FailoverDrill {
     private let postgresObserver: PostgresObserver
     private let board: StatusBoard
     private let flightRecord: FlightRecordKeeper
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let postmaster: any PostmasterControl
     private let time: any TimeSource
     private let log: Logger
@@ -32,7 +32,7 @@ final class FailoverDrill {
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, requests: RequestQueue, postgresObserver: PostgresObserver, board: StatusBoard,
-        flightRecord: FlightRecordKeeper, dcs: any ConfigurationStore, postmaster: any PostmasterControl,
+        flightRecord: FlightRecordKeeper, dcs: any DCSClient, postmaster: any PostmasterControl,
         time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -62,7 +62,7 @@ final class FailoverDrill {
         if let running = jobs.current { return "\(running.job.name) is under way" }
         log.warning(
             "failover drill: PostgreSQL is ended as in a crash, and this member is silent until another one leads")
-        flightRecord.record(.requested(.demote(.immediateWithoutKey)))
+        flightRecord.record(.requested(.demote(.immediateWithoutLock)))
         leaseKeeper.abandon()
         do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + .seconds(1)) } catch {
             return "PostgreSQL could not be ended: \(error)"

@@ -50,11 +50,11 @@ final class RequestExecutor {
     /// Restarts PostgreSQL and waits for the outcome.
     func restart(_ request: RestartRequest, isolation: isolated any Actor = #isolation) async -> RestartOutcome {
         switch await requests.submit(ifClosed: .refused(RequestQueue.closedMessage), { .restart(request, $0) }) {
-        case .refused(let reason): return .notDone(reason)
+        case .refused(let reason): return .notRestarted(reason)
         case .started(let pending):
             // A restart has no time limit, but no client waits for more than a day.
             let outcome = await pending.value(by: now + .seconds(86_400), time: time)
-            return outcome == .succeeded ? .restarted : .notDone("restart failed")
+            return outcome == .succeeded ? .restarted : .notRestarted("restart failed")
         }
     }
 
@@ -148,7 +148,7 @@ final class RequestExecutor {
         if requests.isClosed { return ReinitRefusal(RequestQueue.closedMessage) }
         switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
         case .refused(.alreadyInProgress(let job)):
-            return ReinitRefusal(Refusal.alreadyInProgress(job).text, isJobInProgress: true)
+            return ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true)
         case .refused(let refusal): return ReinitRefusal(refusal.text)
         case .begin(let job, let jobToCancel):
             if jobToCancel != nil { await jobRunner.cancel() }

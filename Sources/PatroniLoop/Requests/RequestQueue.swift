@@ -19,7 +19,7 @@ final class RequestQueue {
 
     enum RestartResponse: Sendable {
         case refused(String)
-        case started(outcome: PendingAnswer<JobOutcome>)
+        case started(outcome: PendingValue<JobOutcome>)
     }
 
     /// The response to all requests after ``close()``.
@@ -110,7 +110,7 @@ final class RequestQueue {
     {
         guard let scheduled = scheduledRestart else { return nil }
         let observation = observation()
-        switch scheduled.due(observation) {
+        switch scheduled.dueState(observation) {
         case .later:
             // The end of a job or of maintenance mode starts a cycle.
             if observation.settings.isPaused || observation.job != nil { return nil }

@@ -19,13 +19,13 @@ final class CycleReporter {
     private let cluster: ClusterCache
     private let flightRecord: FlightRecordKeeper
     private let rateLimiter: CycleRateLimiter
-    private let peers: any Peers
+    private let peers: any PeerClient
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, flightRecord: FlightRecordKeeper,
-        rateLimiter: CycleRateLimiter, peers: any Peers, time: any TimeSource, log: Logger
+        rateLimiter: CycleRateLimiter, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -59,7 +59,7 @@ final class CycleReporter {
 
     /// Adds a finished cycle to the flight record if it has changed something.
     func record(
-        _ record: TurnRecord, of cycle: Turn, endedWith reason: Reason, isolation: isolated any Actor = #isolation
+        _ record: CycleRecord, of cycle: Cycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
     ) {
         var record = record
         record.took = now - record.began
@@ -71,8 +71,8 @@ final class CycleReporter {
     }
 
     /// While the cluster has no leader, reports why each member cannot be promoted.
-    private func reportElection(in cycle: Turn, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
-        if case .cluster(let state) = cycle.observation.store, !state.isUnlocked {
+    private func reportElection(in cycle: Cycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
+        if case .cluster(let state) = cycle.observation.dcs, !state.isUnlocked {
             return flightRecord.recordElection(nil)
         }
         let situation = Situation(cycle.observation, cycle.memory, cycle.facts)
@@ -83,7 +83,7 @@ final class CycleReporter {
         isQueryingPeers = true
         Task {
             _ = isolation
-            let statuses = await peers.status(of: situation.others, by: now + .seconds(2))
+            let statuses = await peers.status(of: situation.otherMembers, by: now + .seconds(2))
             isQueryingPeers = false
             guard cluster.current?.isUnlocked == true else { return }
             flightRecord.recordElection(ElectionReport(situation, end: reason, peers: statuses))

@@ -30,29 +30,29 @@ final class FlightRecordKeeper {
     func loadInBackground(isolation: isolated any Actor = #isolation) {
         Task {
             _ = isolation
-            let earlier = await recording.earlier()
-            flightLog.recall(earlier)
+            let earlier = await recording.earlierEntries()
+            flightLog.prepend(earlier)
         }
     }
 
     func record(_ event: FlightEntry.Event) {
-        recording.write(flightLog.note(FlightEntry(at: time.wallTime, member: me, event: event)))
+        recording.write(flightLog.record(FlightEntry(at: time.wallTime, member: me, event: event)))
     }
 
     /// Records a cycle if it has changed something, and returns whether it has.
-    func recordCycle(_ cycle: TurnRecord, role: MemberRole) -> Bool {
-        guard let entry = flightLog.note(cycle, role: role) else { return false }
+    func recordCycle(_ cycle: CycleRecord, role: MemberRole) -> Bool {
+        guard let entry = flightLog.record(cycle, role: role) else { return false }
         recording.write(entry)
         return true
     }
 
     /// Logs and records why no member can be promoted, unless the report is unchanged. Nil clears the current report.
     func recordElection(_ report: ElectionReport?) {
-        guard let changed = flightLog.news(report) else { return }
+        guard let changed = flightLog.updateElection(report) else { return }
         log.info("\(changed.text)")
-        record(.nobodyLeads(changed))
+        record(.noLeader(changed))
     }
 
     /// Returns true, and records the attempt, if the other members should be queried to complete `report`.
-    func beginPeerQuery(for report: ElectionReport) -> Bool { flightLog.needsAnswers(report, at: now) }
+    func beginPeerQuery(for report: ElectionReport) -> Bool { flightLog.beginQueryIfDue(report, at: now) }
 }

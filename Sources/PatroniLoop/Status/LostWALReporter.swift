@@ -64,11 +64,11 @@ final class LostWALReporter {
         board.recordLostWAL(loss)
         board.publish()
         guard isNew else { return }
-        flightRecord.record(.lost(loss.sentence))
-        if loss.loss?.isNothing == true { return }
+        flightRecord.record(.lost(loss.summary))
+        if loss.loss?.isEmpty == true { return }
         // This member sends the notification itself, because the leader cannot detect the loss.
-        var notice = Notice(.transactionsLost, me, loss.sentence)
-        notice.why = loss.lines
-        notifier.tell(notice)
+        var notice = Notice(.transactionsLost, me, loss.summary)
+        notice.details = loss.lines
+        notifier.send(notice)
     }
 }

@@ -39,18 +39,18 @@ final class MemberStatus {
     }
 
     var role: MemberRole {
-        if jobs.isPromoting, jobs.current?.isPastReturn == true { return .promoted }
+        if jobs.isPromoting, jobs.current?.isIrreversible == true { return .promoted }
         if case .empty = postgres.latest.directory, postgres.status == .stopped { return .uninitialized }
         return memory.role
     }
 
     /// The server's status with the timeline that this member has in common with the cluster.
-    var serverStatus: ServerStatus { postgres.status.told(sharing: sharedTimeline) }
+    var serverStatus: ServerStatus { postgres.status.reporting(sharedTimeline: sharedTimeline) }
 
     /// The last common timeline, if this member and the cluster have each begun a different timeline with the same number.
     var sharedTimeline: Timeline? {
         if cluster.current?.leader?.name == me { return nil }
-        return memory.current.twin(of: cluster.current, me: me, ownBeginning: postgres.latest.beginning)?.timeline
+        return memory.current.conflictingHistoryRow(in: cluster.current, me: me, timelineOrigin: postgres.latest.timelineOrigin)?.timeline
     }
 
     /// The member key is refreshed during long jobs, but the WAL positions of a server that is being stopped or cloned are

@@ -50,7 +50,7 @@ final class MissingDataWarning {
     private func check() -> Duration? {
         if requests.isShuttingDown || requests.isClosed || postgres.latest.directory != .empty { return nil }
         guard jobs.isIdle, !postgres.canCloneWithoutLeader, let state = cluster.current,
-            let advice = ClusterHome.lostData(state, name: config.local.scope, me: me)
+            let advice = ClusterLocation.lostDataMessage(state, name: config.local.scope, me: me)
         else { return settings.loopWait }
         log.warning("\(advice)")
         return .seconds(600)

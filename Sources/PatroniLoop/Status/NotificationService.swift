@@ -10,7 +10,7 @@ import PatroniSupport
 
 /// Only the leader sends notifications. All members track the events, so that a new leader does not repeat earlier ones.
 final class NotificationService {
-    private var events = ClusterWatch()
+    private var events = ClusterEventMonitor()
     private var lastProbeStart: Moment?
     private var isProbing = false
 
@@ -49,15 +49,15 @@ final class NotificationService {
     /// Detects new events and sends their notifications. It is called at the end of every cycle.
     func sendNotifications(isolation: isolated any Actor = #isolation) {
         probeWritesIfDue()
-        if let state = cluster.current { send(events.look(at: state, settings, at: now)) }
+        if let state = cluster.current { send(events.check(state, settings, at: now)) }
     }
 
     private func send(_ notices: [Notice]) {
         guard lease.isValid else { return }
         for var notice in notices {
-            if notice.event == .leaderChanged, notice.member == me { notice.why = takeoverSteps }
+            if notice.event == .leaderChanged, notice.member == me { notice.details = takeoverSteps }
             log.info("\(notice.text)")
-            notifier.tell(notice)
+            notifier.send(notice)
         }
     }
 
@@ -67,21 +67,21 @@ final class NotificationService {
         guard config.local.notifications != NotificationSettings(), lease.isValid, !settings.isPaused, jobs.isIdle,
             postgres.latest.mayBeWritable, !isProbing
         else { return }
-        let interval = events.seesBlockedWrites ? settings.loopWait / 2 : settings.ttl
+        let interval = events.areWritesBlocked ? settings.loopWait / 2 : settings.ttl
         if let lastProbeStart, now - lastProbeStart < interval { return }
         (lastProbeStart, isProbing) = (now, true)
         Task {
             _ = isolation
-            let report = await monitor.probeWrite(.looking, by: now + WriteTrialKind.looking.limit)
+            let report = await monitor.probeWrite(.readOnlyCheck, by: now + WriteProbeKind.readOnlyCheck.timeout)
             isProbing = false
             // The result is void if this member has lost the leader lock during the probe.
             guard let report, lease.isValid else { return }
-            send(events.look(at: report, of: me, settings, at: now))
+            send(events.check(report, of: me, settings, at: now))
         }
     }
 
     /// The steps by which this member became the leader, as `patronictl why` shows them.
     private var takeoverSteps: [String] {
-        flightRecord.flightLog.stories.last(where: \.isTakeover)?.lines.map(\.text) ?? []
+        flightRecord.flightLog.transitions.last(where: \.isTakeover)?.lines.map(\.text) ?? []
     }
 }

@@ -58,16 +58,16 @@ final class StatusBoard {
     /// Records that the loop is alive, even if the cycle that begins at `start` has to wait for the DCS.
     func recordCycleStart(at start: Moment) {
         rateLimiter.recordCycleStart(at: start)
-        statusHolder.expectTurn(by: start + settings.loopWait)
+        statusHolder.expectCycle(by: start + settings.loopWait)
     }
 
     func countTakeover() { counts.takeovers += 1 }
-    func countSuspension() { counts.holds += 1 }
+    func countSuspension() { counts.suspensions += 1 }
     func recordLostWAL(_ loss: LostTail?) { lostWAL = loss }
 
     private var snapshot: StatusSnapshot {
         let server = postgres.latest
-        let control: ControlData? = if case .holds(let control) = server.directory { control } else { nil }
+        let control: ControlData? = if case .initialized(let control) = server.directory { control } else { nil }
         var snapshot = StatusSnapshot(
             name: me, scope: config.local.scope, version: PatroniVersion.text, state: memberStatus.state,
             role: memberStatus.role, server: memberStatus.serverStatus, serverSeen: postgres.observedAt,
@@ -77,8 +77,8 @@ final class StatusBoard {
             dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.published,
             failsafeUntil: [lease.current.agreedUntil, lease.current.promise?.until].compactMap { $0 }.max(),
             tags: Tags(config.local.tags.published), leaderUntil: lease.expiry,
-            nextTurn: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.defect != nil)
-        snapshot.program = .own
+            nextCycle: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.failureReason != nil)
+        snapshot.program = .current
         snapshot.conditions = server.conditions
         snapshot.slotProblems = server.slotProblems
         snapshot.sealing = counts
@@ -86,9 +86,9 @@ final class StatusBoard {
         if let names = heartbeatFailures.reportedMembers,
             let own = cluster.current?.members.firstIndex(where: { $0.name == me })
         {
-            snapshot.cluster?.members[own].sealing?.unanswered = names
+            snapshot.cluster?.members[own].sealing?.unresponsiveMembers = names
         }
-        snapshot.neighbours = citusCoordinator.workerMembers
+        snapshot.otherGroupMembers = citusCoordinator.workerMembers
         snapshot.failsafeLeader = lease.current.promise?.leader
         snapshot.duplicateWarning = duplicates.warning
         snapshot.loss = lostWAL

@@ -27,7 +27,7 @@ final class StatusPublisher {
     private let heartbeatFailures: HeartbeatFailures
     private let syncOptOut: SyncStandbyOptOut
     private let citusWorker: CitusWorker
-    private let dcs: any ConfigurationStore
+    private let dcs: any DCSClient
     private let monitor: any ServerMonitoring
     private let leaseGuard: any LeaseGuard
     private let time: any TimeSource
@@ -39,7 +39,7 @@ final class StatusPublisher {
         board: StatusBoard,
         duplicates: MemberKeyGuard, failsafe: FailsafeMembership, seals: SealKeeper,
         heartbeatFailures: HeartbeatFailures, syncOptOut: SyncStandbyOptOut, citusWorker: CitusWorker,
-        dcs: any ConfigurationStore, monitor: any ServerMonitoring, leaseGuard: any LeaseGuard, time: any TimeSource,
+        dcs: any DCSClient, monitor: any ServerMonitoring, leaseGuard: any LeaseGuard, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -110,7 +110,7 @@ final class StatusPublisher {
         member.guards = leaseGuard.summary
         member.sealing = seals.publishedState
         member.upgradeProtocol = MajorUpgrade.protocolVersion
-        if lease.isValid { member.sealing?.unanswered = heartbeatFailures.reportedMembers }
+        if lease.isValid { member.sealing?.unresponsiveMembers = heartbeatFailures.reportedMembers }
         member.pendingRestart = !server.pendingRestart.isEmpty
         member.pendingRestartReason = server.pendingRestart.isEmpty ? nil : server.pendingRestart
         member.scheduledRestart = requests.scheduledRestart?.publishedJSON
@@ -169,8 +169,8 @@ final class StatusPublisher {
         guard let timeline = postgres.status.running?.timeline,
             var history = await monitor.history(of: timeline, by: now + Timeouts.query)
         else { return }
-        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .begun(timeline))
-        history.reach(timeline)
+        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .created(timeline))
+        history.fillGap(upTo: timeline)
         history.keepNewest(settings.maximumHistoryRows)
         _ = await dcs.writeHistory(history, over: stored, by: lease.dcsDeadline())
     }

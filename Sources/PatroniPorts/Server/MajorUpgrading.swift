@@ -7,11 +7,11 @@ import SystemPackage
 /// The steps of a major upgrade on one member. The old cluster stays usable until ``activateUpgradedCluster()``.
 package protocol MajorUpgrading: Sendable {
     /// Rehearses the upgrade. The rehearsal leaves no files behind and does not affect clients.
-    func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport
+    func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport
 
     /// Rehearses the upgrade and creates the empty new cluster on a timeline after `lastTimeline`. Clients are not affected.
     func prepareUpgrade(
-        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure)
     /// Runs `pg_upgrade` from the stopped old cluster into the prepared new one.
     func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult
@@ -27,7 +27,7 @@ package protocol MajorUpgrading: Sendable {
     func analyze(by deadline: Moment) async throws(JobFailure)
 
     /// Returns the directory of the new version's binaries, or nil if the binaries in use are recent enough.
-    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath?
+    func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath?
     /// Records that this member uses the binaries in `directory`. The caller must reload the configuration afterwards.
     func useBinaries(in directory: FilePath) async throws(JobFailure)
     /// Takes a base backup of the upgraded leader into a directory next to the stopped old cluster.

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// The result of one observation of the server and its data directory.
-package struct ServerLook: Sendable {
+package struct ServerObservation: Sendable {
     package var directory: DataDirectory
     package var status: ServerStatus
     /// The LSN of each replication slot on this server. The leader publishes these LSNs in the status key.
@@ -16,7 +16,7 @@ package struct ServerLook: Sendable {
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
     package var pendingRestart: JSONObject
     /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.
-    package var beginning: TimelineHistory.Row?
+    package var timelineOrigin: TimelineHistory.Row?
     /// The address of the running server, if it differs from the configured address that takes effect at the next start.
     package var connectAddress: Endpoint?
     /// The identifier of an upgraded cluster that has not replaced the data directory yet. After a crash of the agent, the
@@ -33,14 +33,14 @@ package struct ServerLook: Sendable {
     package init(
         directory: DataDirectory, status: ServerStatus, slots: [String: LSN] = [:],
         missingSlots: [String] = [],
-        pendingRestart: JSONObject = JSONObject(), beginning: TimelineHistory.Row? = nil,
+        pendingRestart: JSONObject = JSONObject(), timelineOrigin: TimelineHistory.Row? = nil,
         connectAddress: Endpoint? = nil, convertedDatabase: SystemIdentifier? = nil
     ) {
         self.connectAddress = connectAddress
         self.convertedDatabase = convertedDatabase
         self.directory = directory
         self.status = status
-        self.beginning = beginning
+        self.timelineOrigin = timelineOrigin
         self.slots = slots
         self.missingSlots = missingSlots
         self.pendingRestart = pendingRestart
@@ -48,13 +48,13 @@ package struct ServerLook: Sendable {
 
     /// Whether the server is a primary, or is unresponsive and was a primary according to `pg_control`.
     package var mayBeWritable: Bool {
-        guard case .unresponsive = status, case .holds(let control) = directory else { return status.isPrimary }
+        guard case .unresponsive = status, case .initialized(let control) = directory else { return status.isPrimary }
         return control.state.wasPrimary
     }
 
     /// Whether the server has been promoted and has not completed a checkpoint since.
     package var awaitsCheckpoint: Bool {
-        guard case .holds(let control) = directory, let running = status.running, running.isPrimary,
+        guard case .initialized(let control) = directory, let running = status.running, running.isPrimary,
             let timeline = running.timeline, let checkpointed = control.timeline
         else { return false }
         return checkpointed < timeline

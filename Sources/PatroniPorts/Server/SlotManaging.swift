@@ -7,13 +7,13 @@ import PatroniSupport
 /// Maintains the replication slots of the local server.
 package protocol SlotManaging: Sendable {
     /// Creates, advances and drops slots so that they match the cluster's members and permanent slots.
-    func reconcileSlots(_ desired: SlotWishes, by deadline: Moment) async
+    func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async
     /// Copies logical slots from the primary. The replica is stopped for the copy and then started again (HA-271).
     func copySlots(_ names: [String], from leader: Member, following upstream: Upstream) async throws(JobFailure)
 }
 
 /// The inputs that determine which slots a member should have.
-package struct SlotWishes: Sendable {
+package struct SlotRequirements: Sendable {
     package var cluster: Cluster
     package var me: MemberName
     package var tags: Tags

@@ -9,12 +9,12 @@ package struct ServerReading: Sendable, Hashable {
     package var status: ServerStatus?
     package var walSenders: [WalSender]
     /// When the query was sent. The result does not include later changes.
-    package var asked: Moment
+    package var requestedAt: Moment
 
-    package init(status: ServerStatus?, walSenders: [WalSender] = [], asked: Moment) {
+    package init(status: ServerStatus?, walSenders: [WalSender] = [], requestedAt: Moment) {
         self.status = status
         self.walSenders = walSenders
-        self.asked = asked
+        self.requestedAt = requestedAt
     }
 }
 
@@ -23,22 +23,22 @@ extension StatusSnapshot {
     package func with(_ reading: ServerReading) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
-        if let status = reading.status, reading.asked >= serverSeen {
-            fresh.server = status.notBefore(server).told(sharing: sharedTimeline)
-            fresh.serverSeen = reading.asked
+        if let status = reading.status, reading.requestedAt >= serverSeen {
+            fresh.server = status.keepingNewerTimeline(from: server).reporting(sharedTimeline: sharedTimeline)
+            fresh.serverSeen = reading.requestedAt
         }
         return fresh
     }
 
     /// Whether PostgreSQL is queried in the current state (API-091).
-    package var asksServer: Bool { [.running, .restarting, .starting].contains(state) }
+    package var shouldQueryServer: Bool { [.running, .restarting, .starting].contains(state) }
 }
 
 extension ServerStatus {
     /// Keeps the newer timeline of the two, because replay never returns to an older timeline while PostgreSQL runs. If
     /// replication connections are rejected, the HA loop might have seen a newer timeline than this reading, and other
     /// members use it to evaluate this member's WAL.
-    fileprivate func notBefore(_ seen: ServerStatus) -> ServerStatus {
+    fileprivate func keepingNewerTimeline(from seen: ServerStatus) -> ServerStatus {
         guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStart,
             case .running(let earlier) = seen, earlier.postmasterStart == start, let newest = earlier.timeline,
             server.timeline.map({ $0 < newest }) ?? true
@@ -49,7 +49,7 @@ extension ServerStatus {
 
     /// Reports `shared`, the last common timeline, if this member is on a different timeline with the cluster's current
     /// ID. Other members must not mistake it for the cluster's timeline and wait for this member.
-    package func told(sharing shared: Timeline?) -> ServerStatus {
+    package func reporting(sharedTimeline shared: Timeline?) -> ServerStatus {
         guard let shared, case .running(var server) = self, server.timeline == shared.next else { return self }
         server.timeline = shared
         return .running(server)

@@ -7,7 +7,7 @@ import PatroniSupport
 package struct ServerSummary: Sendable {
     /// The query result. It is nil if there is none, or if the HA loop is stuck and the result might belong to an
     /// earlier role.
-    package let answer: RunningServer?
+    package let queryResult: RunningServer?
     /// The member state. Nil is reported as `unknown`, which means that PostgreSQL should be running but does not
     /// respond (API-066).
     package let state: MemberState?
@@ -16,8 +16,8 @@ package struct ServerSummary: Sendable {
     package let isQuorumStandby: Bool
 
     package init(_ snapshot: StatusSnapshot, now: Moment) {
-        let answer = snapshot.asksServer && snapshot.isCurrent(at: now) ? snapshot.server.running : nil
-        self.answer = answer
+        let answer = snapshot.shouldQueryServer && snapshot.isCurrent(at: now) ? snapshot.server.running : nil
+        self.queryResult = answer
         if let answer {
             state = snapshot.state
             if answer.isPrimary {
@@ -38,7 +38,7 @@ package struct ServerSummary: Sendable {
 
     package var stateText: String { state?.rawValue ?? "unknown" }
     package var isRunning: Bool { state == .running }
-    package var standby: StandbyProgress? { answer?.standby }
+    package var standby: StandbyProgress? { queryResult?.standby }
     /// The received LSN to report for a replica. It falls back to the replayed LSN (API-071).
     package var received: LSN? { standby.map { max($0.received ?? $0.replayed, $0.endOfLocalWAL ?? .zero) } }
     package var replayed: LSN { standby?.replayed ?? .zero }

@@ -24,7 +24,7 @@ package enum StatusPage {
         let server = ServerSummary(snapshot, now: now)
         var out = JSONObject()
         out["state"] = .string(server.stateText)
-        guard let answer = server.answer else {
+        guard let answer = server.queryResult else {
             out["role"] = .string(server.role.rawValue)
             return out
         }

@@ -59,14 +59,14 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// When this member's leadership expires, which is `ttl` after the start of the last successful renewal (API-052).
     package var leaderUntil: Moment?
     /// The latest time at which the next HA cycle is due (API-056).
-    package var nextTurn: Moment
+    package var nextCycle: Moment
     package var hasWatchdogFailed: Bool
     /// The number of queued log records. It is reported if there are more than two (API-088).
     package var logQueueSize: Int
     package var logRecordsLost: Int
     package var sealing = SealingCounts()
     /// On a Citus coordinator, the members of the other groups (API-027).
-    package var neighbours: [Member] = []
+    package var otherGroupMembers: [Member] = []
     /// The transactions that were lost when this member's data was last discarded.
     package var loss: LostTail?
     /// Set if another agent has recently used this member's name.
@@ -79,7 +79,7 @@ package struct StatusSnapshot: Sendable, Hashable {
         /// How often this member took over from an unreachable leader.
         package var takeovers: Int64 = 0
         /// How often PostgreSQL was suspended because neither enough standbys nor the DCS responded.
-        package var holds: Int64 = 0
+        package var suspensions: Int64 = 0
         package init() {}
     }
 
@@ -90,7 +90,7 @@ package struct StatusSnapshot: Sendable, Hashable {
         pendingRestartReason: JSONObject? = nil, scheduledRestart: ScheduledRestart? = nil, cluster: Cluster? = nil,
         settings: ClusterSettings = ClusterSettings(), dcsLastSeen: Int64 = 0,
         failsafeMembers: [MemberName: String]? = [:], failsafeUntil: Moment? = nil, tags: Tags = Tags(),
-        leaderUntil: Moment? = nil, nextTurn: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
+        leaderUntil: Moment? = nil, nextCycle: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
         logRecordsLost: Int = 0
     ) {
         self.name = name
@@ -112,7 +112,7 @@ package struct StatusSnapshot: Sendable, Hashable {
         self.failsafeUntil = failsafeUntil
         self.tags = tags
         self.leaderUntil = leaderUntil
-        self.nextTurn = nextTurn
+        self.nextCycle = nextCycle
         self.hasWatchdogFailed = hasWatchdogFailed
         self.logQueueSize = logQueueSize
         self.logRecordsLost = logRecordsLost
@@ -123,47 +123,47 @@ package struct StatusSnapshot: Sendable, Hashable {
 
     /// Whether the HA loop is still running. A delay of up to `ttl` is tolerated, because an unreachable DCS can cause
     /// one. The snapshot of a stuck loop must not be trusted.
-    package func isCurrent(at now: Moment) -> Bool { now < nextTurn + settings.ttl }
+    package func isCurrent(at now: Moment) -> Bool { now < nextCycle + settings.ttl }
 }
 
 /// Passes snapshots from the agent to the REST API without either waiting for the other.
 package final class StatusHolder: Sendable {
-    private struct Board {
+    private struct VersionedSnapshot {
         var snapshot: StatusSnapshot
-        var number = 0
+        var generation = 0
     }
 
-    private let board: Mutex<Board>
+    private let state: Mutex<VersionedSnapshot>
     /// The REST API that serves these snapshots. It is set later, because it can only be created after the agent.
     private let service = Mutex<(any StatusService)?>(nil)
 
-    package init(_ first: StatusSnapshot) { board = Mutex(Board(snapshot: first)) }
+    package init(_ first: StatusSnapshot) { state = Mutex(VersionedSnapshot(snapshot: first)) }
 
-    package var current: StatusSnapshot { board.withLock { $0.snapshot } }
+    package var current: StatusSnapshot { state.withLock { $0.snapshot } }
     /// Incremented on every change, so that responses built from a snapshot can be cached until the next one.
-    package var number: Int { board.withLock { $0.number } }
+    package var generation: Int { state.withLock { $0.generation } }
 
-    package func use(_ service: any StatusService) { self.service.withLock { $0 = service } }
+    package func attach(_ service: any StatusService) { self.service.withLock { $0 = service } }
 
     /// Passes changed settings to the REST API. Returns an error message if it keeps the old ones.
-    package func follow(_ settings: RestAPISettings) async -> String? {
+    package func reconfigure(_ settings: RestAPISettings) async -> String? {
         let service = service.withLock { $0 }
-        return await service?.follow(settings)
+        return await service?.reconfigure(settings)
     }
 
     package func publish(_ snapshot: StatusSnapshot) {
-        board.withLock { board in
-            board.snapshot = snapshot
-            board.number += 1
+        state.withLock { state in
+            state.snapshot = snapshot
+            state.generation += 1
         }
     }
 
     /// Records that an HA cycle has started, so that the loop counts as running even while this cycle waits for the
     /// DCS.
-    package func expectTurn(by moment: Moment) {
-        board.withLock { board in
-            board.snapshot.nextTurn = moment
-            board.number += 1
+    package func expectCycle(by moment: Moment) {
+        state.withLock { state in
+            state.snapshot.nextCycle = moment
+            state.generation += 1
         }
     }
 }

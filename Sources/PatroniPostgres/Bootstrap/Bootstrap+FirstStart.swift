@@ -7,13 +7,13 @@ import PatroniPlatform
 extension Bootstrap {
     /// Returns the configuration for the first start. After a custom method, the server trusts local connections, uses
     /// the method's recovery settings, and runs without hot standby if it promotes itself.
-    func firstConfiguration(_ parameters: Parameters) -> WantedConfiguration {
+    func firstConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
         let plan = plan
-        var wanted = WantedConfiguration(parameters: parameters, recovery: plan.recovery)
-        wanted.keepsExistingRecovery = plan.keepsExistingRecovery
-        if plan.disablesHotStandby { wanted.parameters["hot_standby"] = "off" }
-        if plan.isCustom { wanted.access = .trust }
-        return wanted
+        var desired = DesiredConfiguration(parameters: parameters, recovery: plan.recovery)
+        desired.keepsExistingRecovery = plan.keepsExistingRecovery
+        if plan.disablesHotStandby { desired.parameters["hot_standby"] = "off" }
+        if plan.isCustom { desired.access = .trust }
+        return desired
     }
 
     /// Writes the configuration of a normal primary. Call this after ``BootstrapUsers/create(_:hook:by:)``.
@@ -29,7 +29,7 @@ extension Bootstrap {
                 try await offPool { () throws(FileError) in try DurableFile.remove(path) }
                 try await configuration.restoreFromBackups(parameters)
             }
-            var change = try await configuration.apply(WantedConfiguration(parameters: parameters))
+            var change = try await configuration.apply(DesiredConfiguration(parameters: parameters))
             if plan.isCustom { change.files.insert(.hostBasedAuthentication) }
             return change
         } catch { throw .file(error) }

@@ -23,16 +23,16 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
         case .malformedCommand(let command): "can't make out the words of the command: \(command)"
         case .program(let error): error.description
         case .failed(let tool, let result):
-            "\(tool) failed with \(result.ending): \(result.complaint)"
-                + (tool == "initdb" && SystemUser.current == nil ? ". \(Self.namelessUser)" : "")
+            "\(tool) failed with \(result.termination): \(result.errorSummary)"
+                + (tool == "initdb" && SystemUser.current == nil ? ". \(Self.missingUserNameHint)" : "")
         case .file(let error): error.description
         case .server(let error): error.description
         case .sql(let error, let doing): "\(doing): \(error)"
         }
     }
     /// Advice for a uid that has no user name. initdb is the only PostgreSQL binary that requires one.
-    package static var namelessUser: String {
-        "uid \(Machine.userID) has no name in this system's user database, and initdb needs one: add a line for it to "
+    package static var missingUserNameHint: String {
+        "uid \(SystemInfo.userID) has no name in this system's user database, and initdb needs one: add a line for it to "
             + "/etc/passwd (the image's entrypoint does), or run the container under a uid that has one"
     }
 }
@@ -69,7 +69,7 @@ struct Bootstrap: Sendable {
         let section = settings.methods[settings.method]?.object ?? JSONObject()
         var plan = BootstrapPlan(method: .custom(name: settings.method))
         if isRecovered { return plan }
-        plan.keepsExistingRecovery = section["keep_existing_recovery_conf"].flatMap(Tags.truth) ?? false
+        plan.keepsExistingRecovery = section["keep_existing_recovery_conf"].flatMap(Tags.parseBoolean) ?? false
         if let recovery = section["recovery_conf"]?.object {
             plan.recovery = RecoveryConfiguration.custom(recovery)
             plan.keepsExistingRecovery = false
@@ -87,23 +87,23 @@ struct Bootstrap: Sendable {
     func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {
         var isRecovered = false
         switch plan.method {
-        case .initdb: try await initialize(by: deadline)
+        case .initdb: try await runInitdb(by: deadline)
         case .custom(let name): isRecovered = try await runCustom(name, by: deadline)
         }
         // The pg_hba.conf rules are added before the backup copies are saved, so that replicas get the same rules
         // (HA-049).
         let configuration = ServerConfiguration(server)
-        let parameters = ServerParameters.wanted(server)
+        let parameters = ServerParameters.desired(server)
         do throws(FileError) {
             if !plan.isCustom { try await configuration.restoreFromBackups(parameters) }
-            try await configuration.appendAccess(settings.hba, parameters)
+            try await configuration.appendHBARules(settings.hba, parameters)
             try await configuration.saveBackups(parameters)
         } catch { throw .file(error) }
         return isRecovered
     }
 
-    private func initialize(by deadline: Moment) async throws(BootstrapError) {
-        let options = ToolOptions(settings.initdb, forbidden: ToolOptions.initdb)
+    private func runInitdb(by deadline: Moment) async throws(BootstrapError) {
+        let options = ToolOptions(settings.initdb, forbidden: ToolOptions.forbiddenForInitdb)
         guard options.forbidden.isEmpty else { throw .forbiddenOptions(tool: "initdb", options.forbidden) }
         var arguments = options.arguments + ["--pgdata=\(server.files.data)"]
         let superuser = server.settings.superuser
@@ -131,9 +131,9 @@ struct Bootstrap: Sendable {
     private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) -> Bool {
         let section = settings.methods[name]?.object ?? JSONObject()
         let command = section["command"]?.string ?? ""
-        guard let words = CommandWords(command) else { throw .malformedCommand(command) }
+        guard let words = ParsedCommand(command) else { throw .malformedCommand(command) }
         var arguments = words.arguments
-        if section["no_params"].flatMap(Tags.truth) != true {
+        if section["no_params"].flatMap(Tags.parseBoolean) != true {
             arguments += ["--scope=\(server.scope)", "--datadir=\(server.files.data)"]
         }
         let reserved = ["command", "no_params", "keep_existing_recovery_conf", "recovery_conf", "scope", "datadir"]
@@ -150,9 +150,9 @@ struct Bootstrap: Sendable {
             // The directory was restored from a backup. Its configuration files are restored from their backup copies,
             // and nothing in it must trigger an immediate promotion (HA-060).
             let configuration = ServerConfiguration(server)
-            try await configuration.prepareRestored(ServerParameters.wanted(server))
+            try await configuration.prepareRestored(ServerParameters.desired(server))
             if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {
-                try await configuration.removeRecovery()
+                try await configuration.removeSignalFiles()
             }
         } catch { throw .file(error) }
         return leftover != nil

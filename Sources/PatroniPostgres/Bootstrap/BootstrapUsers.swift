@@ -15,16 +15,16 @@ struct BootstrapUsers: Sendable {
     ) async throws(BootstrapError) {
         let connection: SQLConnection
         do throws(SQLError) {
-            connection = try await SQLConnection.open(Self.patient(local), by: deadline)
+            connection = try await SQLConnection.open(Self.setupConnection(local), by: deadline)
         } catch { throw .sql(error, doing: "connecting to the new cluster") }
         let settings = server.settings
         if !settings.superuser.username.isEmpty, settings.superuser.password != nil {
-            try await createOrChange(settings.superuser, "SUPERUSER", connection, deadline)
+            try await createOrAlterRole(settings.superuser, "SUPERUSER", connection, deadline)
         }
         try await run(hook: hook, local, by: deadline)
-        try await createOrChange(settings.replication, "REPLICATION", connection, deadline)
+        try await createOrAlterRole(settings.replication, "REPLICATION", connection, deadline)
         if let rewind = settings.rewind, rewind != settings.superuser {
-            try await createOrChange(rewind, nil, connection, deadline)
+            try await createOrAlterRole(rewind, nil, connection, deadline)
             for statement in Self.grants(to: rewind.username) {
                 do throws(SQLError) { try await connection.execute(statement, by: deadline) } catch {
                     throw .sql(error, doing: "granting pg_rewind's functions")
@@ -36,7 +36,7 @@ struct BootstrapUsers: Sendable {
 
     /// Returns `local` without a statement timeout and with local commits, because setup must not wait for standbys
     /// that do not exist yet.
-    static func patient(_ local: ConnectionString) -> ConnectionString {
+    static func setupConnection(_ local: ConnectionString) -> ConnectionString {
         var connection = local
         connection["options"] = "-c statement_timeout=0 -c synchronous_commit=local"
         return connection
@@ -62,17 +62,17 @@ struct BootstrapUsers: Sendable {
     }
 
     /// Statements that keep passwords out of the server's log and statistics (HA-052).
-    private static let silently = [
+    private static let disableLoggingStatements = [
         "SET log_statement TO none", "SET log_min_duration_statement TO -1", "SET log_min_error_statement TO 'log'",
         "SET pg_stat_statements.track_utility TO 'off'", "SET pgaudit.log TO 'none'",
     ]
 
-    private func createOrChange(
+    private func createOrAlterRole(
         _ user: PostgresUser, _ attribute: String?, _ connection: SQLConnection, _ deadline: Moment
     ) async throws(BootstrapError) {
         guard !user.username.isEmpty else { return }
         do throws(SQLError) {
-            for statement in Self.silently { try await connection.execute(statement, by: deadline) }
+            for statement in Self.disableLoggingStatements { try await connection.execute(statement, by: deadline) }
             let found = try await connection.query(
                 "SELECT 1 FROM pg_catalog.pg_authid WHERE rolname = $1", [user.username], by: deadline)
             let statement = Self.statement(user, attribute: attribute, exists: !found.isEmpty)
@@ -84,7 +84,7 @@ struct BootstrapUsers: Sendable {
     /// passfile (HA-053).
     private func run(hook: String?, _ local: ConnectionString, by deadline: Moment) async throws(BootstrapError) {
         guard let hook, !hook.isEmpty else { return }
-        guard let words = CommandWords(hook) else { throw .malformedCommand(hook) }
+        guard let words = ParsedCommand(hook) else { throw .malformedCommand(hook) }
         var connection = local
         connection["options"] = nil
         connection["application_name"] = nil

@@ -50,7 +50,7 @@ struct Bootstrapper {
         let directory = instance.settings.dataDirectory
         guard await offPool({ FileReading.exists(directory) }) else { return }
         do throws(RemovalError) {
-            let destination = try await DataDirectoryRemoval.putAside(directory)
+            let destination = try await DataDirectoryRemoval.moveAside(directory)
             log.warning("what an attempt that failed has left is now in \(destination)")
         } catch { log.error("what an attempt that failed has left could not be put aside: \(error)") }
     }
@@ -58,7 +58,7 @@ struct Bootstrapper {
     private func createCluster(_ settings: BootstrapSettings) async throws(JobFailure) {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
-        if await offPool({ [directory = instance.settings.dataDirectory] in UnfinishedCopy.isIn(directory) }) {
+        if await offPool({ [directory = instance.settings.dataDirectory] in IncompleteDataDirectory.isAbandoned(directory) }) {
             // The unfinished clone belongs to a cluster that apparently no longer exists, and initdb needs an empty directory.
             await setAsideFailedBootstrap()
         }
@@ -69,7 +69,7 @@ struct Bootstrapper {
         let bootstrap = Bootstrap(
             server: server, settings: settings, programs: instance.programs, isRecovered: isRecovered)
         var pending = PendingRestart()
-        let parameters = await launcher.raiseForExistingSlots(ServerParameters.wanted(server), &pending)
+        let parameters = await launcher.raiseForExistingSlots(ServerParameters.desired(server), &pending)
         try await launcher.launch(server, bootstrap.firstConfiguration(parameters), timeout: .seconds(3600))
         try await waitForEndOfRecovery()
         do throws(BootstrapError) {
@@ -102,7 +102,7 @@ struct Bootstrapper {
                     ServerParameters.launch(server, writer.written), server, status: nil, previousLogList: nil)
             }
             do throws(SQLError) {
-                if try await connections.status.running(by: time.now + .seconds(2)).isPrimary { return }
+                if try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary { return }
             } catch  where error.description != lastError {
                 lastError = error.description
                 // Rejections are normal while PostgreSQL starts, but each distinct error is logged once in case it persists.
@@ -115,7 +115,7 @@ struct Bootstrapper {
 
     /// Replaces the temporary configuration of the first start (HA-062).
     private func applyRegularConfiguration(_ bootstrap: Bootstrap, _ server: LocalServer) async throws(JobFailure) {
-        let parameters = ServerParameters.wanted(server)
+        let parameters = ServerParameters.desired(server)
         let change: ConfigurationChange
         do throws(BootstrapError) { change = try await bootstrap.finish(parameters) } catch {
             throw JobFailure(error.description)
@@ -180,7 +180,7 @@ struct Bootstrapper {
         guard let server = try? await instance.server(), await writer.pendingRecoveryTarget(server) != nil else {
             return
         }
-        do throws(FileError) { try await ServerConfiguration(server).removeRecovery() } catch {
+        do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {
             throw JobFailure(error.description)
         }
     }
@@ -188,12 +188,12 @@ struct Bootstrapper {
     // MARK: removal
 
     func removeDataDirectory() async throws(JobFailure) {
-        if let refusal = Permission.current.refusal(at: time.now) {
+        if let refusal = JobToken.current.refusal(at: time.now) {
             throw JobFailure("the data directory was not removed: \(refusal)")
         }
         do throws(RemovalError) {
             let outcome = try await DataDirectoryRemoval.remove(instance.settings.dataDirectory)
-            for warning in outcome.complaints { log.warning("\(warning)") }
+            for warning in outcome.warnings { log.warning("\(warning)") }
         } catch { throw JobFailure(error.description) }
         instance.invalidateVersion()
     }

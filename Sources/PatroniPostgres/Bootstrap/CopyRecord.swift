@@ -6,10 +6,10 @@ import PatroniSupport
 import SystemPackage
 
 /// A marker file that exists next to the data directory while a clone is in progress.
-struct CopyRecord: Sendable, Hashable {
+struct CloneMarker: Sendable, Hashable {
     /// The directories that the clone writes to and that were empty before it started. Everything in them belongs to
     /// the clone.
-    var folders: [OutsideFolder] = []
+    var directories: [ExternalDirectory] = []
 
     private static let header =
         "# Patroni copies a database into the directory of this name. This file goes when that is done.\n"
@@ -18,18 +18,18 @@ struct CopyRecord: Sendable, Hashable {
 
     /// Reads the marker. Returns nil if no clone is in progress or if the marker could not be written, which is common
     /// when a volume is mounted at the data directory.
-    static func read(_ data: FilePath) -> CopyRecord? {
+    static func read(_ data: FilePath) -> CloneMarker? {
         guard let text = try? FileReading.text(path(data)) else { return nil }
-        return CopyRecord(
-            folders: text.splitAtLineFeeds().compactMap { line in
+        return CloneMarker(
+            directories: text.splitAtLineFeeds().compactMap { line in
                 let parts = line.split(separator: " ", maxSplits: 1)
-                guard parts.count == 2, let kind = OutsideFolder.Kind(rawValue: String(parts[0])) else { return nil }
-                return OutsideFolder(kind: kind, path: FilePath(String(parts[1])))
+                guard parts.count == 2, let kind = ExternalDirectory.Kind(rawValue: String(parts[0])) else { return nil }
+                return ExternalDirectory(kind: kind, path: FilePath(String(parts[1])))
             })
     }
 
     func write(_ data: FilePath) throws(FileError) {
-        let lines = folders.filter { !$0.path.string.unicodeScalars.contains("\n") }.map {
+        let lines = directories.filter { !$0.path.string.unicodeScalars.contains("\n") }.map {
             "\($0.kind.rawValue) \($0.path)\n"
         }
         try AtomicFile.write(Self.path(data), Self.header + lines.joined())

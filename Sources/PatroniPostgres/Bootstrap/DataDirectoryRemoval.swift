@@ -9,17 +9,17 @@ package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The path cannot be a data directory (for example `/`). Nothing was changed.
     case notADataDirectory(FilePath)
     /// A server is still running in the directory. Nothing was changed.
-    case serverRuns(pid: Int32)
+    case serverRunning(pid: Int32)
     /// A server might be running in the directory. The value explains why this could not be determined. Nothing was
     /// changed.
-    case serverMayRun(String)
+    case serverPossiblyRunning(String)
     case file(FileError)
 
     package var description: String {
         switch self {
         case .notADataDirectory(let path): "\(path) can't be a data directory: nothing was removed"
-        case .serverRuns(let pid): "PostgreSQL still runs there, pid \(pid): nothing was removed"
-        case .serverMayRun(let why): "PostgreSQL may still run there, so nothing was removed: \(why)"
+        case .serverRunning(let pid): "PostgreSQL still runs there, pid \(pid): nothing was removed"
+        case .serverPossiblyRunning(let why): "PostgreSQL may still run there, so nothing was removed: \(why)"
         case .file(let error): error.description
         }
     }
@@ -35,10 +35,10 @@ package enum RemovalOutcome: Sendable, Hashable {
     case renamed(to: FilePath, because: FileError)
 
     /// Warnings to log for the operator.
-    package var complaints: [String] {
+    package var warnings: [String] {
         switch self {
         case .removed: []
-        case .removedExcept(let sentences): sentences
+        case .removedExcept(let messages): messages
         case .renamed(let path, let error): ["the data directory could not be removed (\(error)): it is now \(path)"]
         }
     }
@@ -54,12 +54,12 @@ package enum DataDirectoryRemoval {
 
     /// Renames the directory and the targets of its symbolic links by adding the suffix `.failed`. An existing
     /// directory with that name is removed.
-    static func putAside(_ path: FilePath) async throws(RemovalError) -> FilePath {
-        try await offPool { () throws(RemovalError) -> FilePath in try putAsideBlocking(path) }
+    static func moveAside(_ path: FilePath) async throws(RemovalError) -> FilePath {
+        try await offPool { () throws(RemovalError) -> FilePath in try moveAsideBlocking(path) }
     }
 
     /// Standard top-level directories. They are never emptied, regardless of the configuration.
-    private static let ofTheSystem: Set<String> = [
+    private static let systemDirectories: Set<String> = [
         "bin", "boot", "dev", "etc", "home", "lib", "lib32", "lib64", "libx32", "lost+found", "media", "mnt", "opt",
         "proc",
         "root", "run", "sbin", "srv", "sys", "tmp", "usr", "var",
@@ -67,25 +67,25 @@ package enum DataDirectoryRemoval {
 
     /// Returns whether the directory may be removed to reinitialize a member. Other top-level directories are allowed
     /// because volumes are often mounted there.
-    package static func isPossible(_ path: FilePath) -> Bool {
+    package static func isRemovable(_ path: FilePath) -> Bool {
         let parts = path.components.filter { $0.kind != .currentDirectory }
         guard path.isAbsolute, let first = parts.first, !parts.contains("..") else { return false }
-        return parts.count > 1 || !ofTheSystem.contains(first.string)
+        return parts.count > 1 || !systemDirectories.contains(first.string)
     }
 
     private static func check(_ path: FilePath) throws(RemovalError) {
-        guard isPossible(path) else { throw .notADataDirectory(path) }
-        let found: PostmasterFile?
-        do throws(FileError) { found = try PostmasterFile.find(path) } catch { throw .file(error) }
-        guard let found else { return }
+        guard isRemovable(path) else { throw .notADataDirectory(path) }
+        let pidFile: PostmasterFile?
+        do throws(FileError) { pidFile = try PostmasterFile.readIfPresent(path) } catch { throw .file(error) }
+        guard let pidFile else { return }
         // A server in single-user mode writes its PID as a negative number.
-        if found.pid < 0, ProcessTable.workingDirectory(of: -found.pid) == FileReading.realPath(path) {
-            throw .serverRuns(pid: -found.pid)
+        if pidFile.pid < 0, ProcessTable.workingDirectory(of: -pidFile.pid) == FileReading.realPath(path) {
+            throw .serverRunning(pid: -pidFile.pid)
         }
-        switch found.owner(in: path, programName: PostgresProgram.postgres.rawValue) {
-        case .postmaster(let pid): throw .serverRuns(pid: pid)
-        case .unclear(let why): throw .serverMayRun(why)
-        case .nobody, .stranger: return
+        switch pidFile.owner(in: path, programName: PostgresProgram.postgres.rawValue) {
+        case .postmaster(let pid): throw .serverRunning(pid: pid)
+        case .inconclusive(let why): throw .serverPossiblyRunning(why)
+        case .noProcess, .unrelated: return
         }
     }
 
@@ -93,28 +93,28 @@ package enum DataDirectoryRemoval {
         try check(path)
         do throws(FileError) {
             let cluster = ClusterOnDisk(path, version: version)
-            let folders = try OutsideFolder.all(of: path)
-            let others = folders.isEmpty ? [] : ClusterOnDisk.others(than: path)
-            if try FileReading.kind(path) == .directory { try condemn(path) }
+            let directories = try ExternalDirectory.all(of: path)
+            let others = directories.isEmpty ? [] : ClusterOnDisk.others(than: path)
+            if try FileReading.kind(path) == .directory { try markForRemoval(path) }
             var kept: [String] = []
-            for folder in folders {
-                if let why = try folder.empty(cluster, others) { kept.append(why) }
+            for directory in directories {
+                if let why = try directory.removeClusterFiles(cluster, others) { kept.append(why) }
             }
-            if try FileReading.kind(path) == .directory { try empty(path) }
-            try CopyRecord.remove(path)
+            if try FileReading.kind(path) == .directory { try removeContents(path) }
+            try CloneMarker.remove(path)
             // If the path is a symbolic link or a mount point, it is kept and only its contents are removed.
-            if FileReading.link(path) == nil { _ = rmdir(path.string) }
+            if FileReading.linkTarget(path) == nil { _ = rmdir(path.string) }
             return kept.isEmpty ? .removed : .removedExcept(kept)
         } catch {
-            pardon(path)
-            return .renamed(to: try putAsideBlocking(path), because: error)
+            unmarkForRemoval(path)
+            return .renamed(to: try moveAsideBlocking(path), because: error)
         }
     }
 
     /// Renames the control file so that the directory is no longer a valid cluster. An interrupted removal then resumes
     /// after a restart, and PostgreSQL cannot start from the remaining files.
-    private static func condemn(_ path: FilePath) throws(FileError) {
-        let (control, mark) = (path.appending("global/pg_control"), path.appending(UnfinishedCopy.condemned))
+    private static func markForRemoval(_ path: FilePath) throws(FileError) {
+        let (control, mark) = (path.appending("global/pg_control"), path.appending(IncompleteDataDirectory.removalMarker))
         if FileReading.exists(control) { return try DurableFile.move(control, to: mark) }
         let isEmpty = try FileReading.names(in: path).allSatisfy { $0.hasPrefix(".") }
         if isEmpty || FileReading.exists(mark) { return }
@@ -123,8 +123,8 @@ package enum DataDirectoryRemoval {
     }
 
     /// Restores the control file, because a directory that could not be removed might still be intact.
-    private static func pardon(_ path: FilePath) {
-        let mark = path.appending(UnfinishedCopy.condemned)
+    private static func unmarkForRemoval(_ path: FilePath) {
+        let mark = path.appending(IncompleteDataDirectory.removalMarker)
         guard let control = try? FileReading.bytes(mark) else { return }
         if control.isEmpty {
             try? DurableFile.remove(mark)
@@ -134,28 +134,28 @@ package enum DataDirectoryRemoval {
     }
 
     /// Removes the contents of the directory. The marker from ``markForRemoval(_:)`` is removed last.
-    private static func empty(_ path: FilePath) throws(FileError) {
+    private static func removeContents(_ path: FilePath) throws(FileError) {
         let global = path.appending("global")
         for name in try FileReading.names(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }
         if try FileReading.kind(global, followsLinks: false) == .directory {
-            for name in try FileReading.names(in: global) where "global/\(name)" != UnfinishedCopy.condemned {
+            for name in try FileReading.names(in: global) where "global/\(name)" != IncompleteDataDirectory.removalMarker {
                 try FileTree.remove(global.appending(name))
             }
         }
         try FileTree.remove(global)
     }
 
-    private static func putAsideBlocking(_ path: FilePath) throws(RemovalError) -> FilePath {
+    private static func moveAsideBlocking(_ path: FilePath) throws(RemovalError) -> FilePath {
         try check(path)
         do throws(FileError) {
             let cluster = ClusterOnDisk(path)
-            let folders = try OutsideFolder.all(of: path)
-            let others = folders.isEmpty ? [] : ClusterOnDisk.others(than: path)
-            for folder in folders { try folder.putAside(cluster, others) }
+            let directories = try ExternalDirectory.all(of: path)
+            let others = directories.isEmpty ? [] : ClusterOnDisk.others(than: path)
+            for directory in directories { try directory.moveAside(cluster, others) }
             let aside = path.appendingSuffix(".failed")
             try FileTree.remove(aside)
             try DurableFile.move(path, to: aside)
-            try CopyRecord.remove(path)
+            try CloneMarker.remove(path)
             return aside
         } catch {
             throw .file(error)

@@ -6,7 +6,7 @@ import Glibc
 import PatroniPlatform
 import SystemPackage
 
-package struct OutsideFolder: Sendable, Hashable {
+package struct ExternalDirectory: Sendable, Hashable {
     package enum Kind: String, Sendable, Hashable { case tablespace, wal }
 
     package var kind: Kind
@@ -21,13 +21,13 @@ package struct OutsideFolder: Sendable, Hashable {
     }
 
     /// Returns the external directories of a data directory, from its symbolic links and its clone marker.
-    package static func all(of data: FilePath) throws(FileError) -> [OutsideFolder] {
+    package static func all(of data: FilePath) throws(FileError) -> [ExternalDirectory] {
         let linked = try linked(from: data)
         let known = Set(linked.map(\.path))
-        return linked + (CopyRecord.read(data)?.folders.filter { !known.contains($0.path) } ?? [])
+        return linked + (CloneMarker.read(data)?.directories.filter { !known.contains($0.path) } ?? [])
     }
 
-    private static func linked(from data: FilePath) throws(FileError) -> [OutsideFolder] {
+    private static func linked(from data: FilePath) throws(FileError) -> [ExternalDirectory] {
         guard try FileReading.kind(data) == .directory else { return [] }
         var links: [(Kind, FilePath)] = [(.wal, data.appending("pg_wal"))]
         let spaces = data.appending("pg_tblspc")
@@ -35,15 +35,15 @@ package struct OutsideFolder: Sendable, Hashable {
             links += try FileReading.names(in: spaces).map { (.tablespace, spaces.appending($0)) }
         }
         return links.compactMap { kind, link in
-            guard let target = FileReading.link(link) else { return nil }
+            guard let target = FileReading.linkTarget(link) else { return nil }
             let path = link.parent.pushing(target)
-            return OutsideFolder(kind: kind, path: path, link: link)
+            return ExternalDirectory(kind: kind, path: path, link: link)
         }
     }
 
     /// Returns whether a cluster of this major version creates a file with this name here. If the version is nil, any
     /// version matches.
-    package func isOurs(_ name: String, version: Int?) -> Bool {
+    package func isClusterFile(_ name: String, version: Int?) -> Bool {
         switch kind {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
         case .wal:
@@ -55,37 +55,37 @@ package struct OutsideFolder: Sendable, Hashable {
     }
 
     /// Removes this cluster's files from the directory. Returns a message if any files remain, and otherwise nil.
-    package func empty(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
+    package func removeClusterFiles(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
         guard try FileReading.kind(path) == .directory else { return nil }
         let names = try FileReading.names(in: path)
-        let ours = names.filter { isOurs($0, version: cluster.version) }
-        if !ours.isEmpty, let other = others.first(where: { $0.uses(self, version: cluster.version) }) {
-            return "\(path) belongs to the database in \(other.data): it stays as it is"
+        let own = names.filter { isClusterFile($0, version: cluster.version) }
+        if !own.isEmpty, let other = others.first(where: { $0.uses(self, version: cluster.version) }) {
+            return "\(path) belongs to the database in \(other.dataDirectory): it stays as it is"
         }
-        if cluster.version == nil, kind == .tablespace, ours.count > 1 {
+        if cluster.version == nil, kind == .tablespace, own.count > 1 {
             return "\(path) holds files of several versions of PostgreSQL, and which ones go can't be told: they stay"
         }
-        for name in ours { try FileTree.remove(path.appending(name)) }
-        let left = names.filter { !ours.contains($0) && $0 != "lost+found" }
-        guard let first = left.first else { return nil }
-        let more = left.count > 1 ? " and \(left.count - 1) more" : ""
+        for name in own { try FileTree.remove(path.appending(name)) }
+        let remaining = names.filter { !own.contains($0) && $0 != "lost+found" }
+        guard let first = remaining.first else { return nil }
+        let more = remaining.count > 1 ? " and \(remaining.count - 1) more" : ""
         return "\(path)/\(first)\(more) is not of this database and stays"
     }
 
     /// Moves this cluster's files to a sibling directory with the suffix `.failed`. An existing directory with that
     /// name is removed.
-    func putAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
+    func moveAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
         let aside = path.appendingSuffix(".failed")
         if try FileReading.kind(path) == .directory {
             let names = try FileReading.names(in: path)
-            let ours = names.filter { isOurs($0, version: cluster.version) }
+            let own = names.filter { isClusterFile($0, version: cluster.version) }
             if others.contains(where: { $0.uses(self, version: cluster.version) }) { return }
             try FileTree.remove(aside)
-            if ours == names {
+            if own == names {
                 try DurableFile.move(path, to: aside)
             } else {
                 try FileTree.create(aside)
-                for name in ours { try DurableFile.move(path.appending(name), to: aside.appending(name)) }
+                for name in own { try DurableFile.move(path.appending(name), to: aside.appending(name)) }
             }
         }
         guard let link else { return }
@@ -97,13 +97,13 @@ package struct OutsideFolder: Sendable, Hashable {
 
 /// The location and version of a cluster, as read from its data directory.
 package struct ClusterOnDisk: Sendable, Hashable {
-    var data: FilePath
+    var dataDirectory: FilePath
     /// The major version, or nil if the directory does not record it.
     var version: Int?
 
-    package init(_ data: FilePath, version: Int? = nil) {
-        self.data = data
-        self.version = DataDirectoryVersion.read(data) ?? version
+    package init(_ dataDirectory: FilePath, version: Int? = nil) {
+        self.dataDirectory = dataDirectory
+        self.version = DataDirectoryVersion.read(dataDirectory) ?? version
     }
 
     /// Returns the other clusters that can be found on this host: those of running servers, and those in sibling
@@ -113,21 +113,21 @@ package struct ClusterOnDisk: Sendable, Hashable {
         let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { parent.appending($0) }
         // The working directory of every PostgreSQL process is its data directory.
         let running = Set(ProcessTable.all().compactMap { ProcessTable.workingDirectory(of: $0.pid) })
-        let ours = FileReading.realPath(data)
-        let places = Set(neighbours.compactMap(FileReading.realPath)).union(running).subtracting(
-            [ours].compactMap { $0 })
-        return places.sorted { $0.string < $1.string }.filter { FileReading.exists($0.appending("PG_VERSION")) }.map {
+        let own = FileReading.realPath(data)
+        let paths = Set(neighbours.compactMap(FileReading.realPath)).union(running).subtracting(
+            [own].compactMap { $0 })
+        return paths.sorted { $0.string < $1.string }.filter { FileReading.exists($0.appending("PG_VERSION")) }.map {
             ClusterOnDisk($0)
         }
     }
 
     /// Returns whether this cluster uses the directory. Tablespaces of different major versions can share a directory,
     /// which does not count as use.
-    func uses(_ folder: OutsideFolder, version: Int?) -> Bool {
-        if folder.kind == .tablespace, let version, let own = self.version, version != own { return false }
-        guard let place = FileReading.realPath(folder.path), let folders = try? OutsideFolder.all(of: data) else {
+    func uses(_ directory: ExternalDirectory, version: Int?) -> Bool {
+        if directory.kind == .tablespace, let version, let own = self.version, version != own { return false }
+        guard let place = FileReading.realPath(directory.path), let directories = try? ExternalDirectory.all(of: dataDirectory) else {
             return false
         }
-        return folders.contains { $0.kind == folder.kind && FileReading.realPath($0.path) == place }
+        return directories.contains { $0.kind == directory.kind && FileReading.realPath($0.path) == place }
     }
 }

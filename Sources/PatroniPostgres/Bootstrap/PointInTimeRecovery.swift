@@ -34,7 +34,7 @@ struct PointInTimeRecovery: Sendable {
 
     /// Overrides for the restored configuration files, which might come from another member.
     private func options() async -> Parameters {
-        let wanted = ServerParameters.wanted(server)
+        let wanted = ServerParameters.desired(server)
         var options = Parameters(ServerParameters.options(wanted).map { ($0.name, $0.value) })
         options["hot_standby"] = "off"
         options["logging_collector"] = "off"
@@ -69,20 +69,20 @@ struct PointInTimeRecovery: Sendable {
         guard postmaster.process.exitStatus == 0 else {
             let failure = PostmasterFailure(
                 launch: launch, programs: programs, version: server.version / 10000,
-                formerList: await PostmasterFailure.logList(in: launch.dataDirectory))
-            throw JobFailure(await failure.text(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
+                previousLogList: await PostmasterFailure.logListStamp(in: launch.dataDirectory))
+            throw JobFailure(await failure.message(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
         }
     }
 
     private func endRecovery(_ options: Parameters) async throws(JobFailure) {
         let arguments = launch(options.merging(["recovery_target_action": "promote"])).arguments
         let (data, name) = (server.files.data, programs.serverName)
-        let environment = await offPool { Postmaster.ignoringStalePid(in: data, programName: name) }
+        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: name) }
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await programs.run(
                 .postgres, ["--single"] + arguments + ["template1"], environment: environment, by: .distantFuture)
         } catch { throw JobFailure(error.description) }
-        if !result.isSuccess { throw JobFailure(result.complaint) }
+        if !result.isSuccess { throw JobFailure(result.errorSummary) }
     }
 }

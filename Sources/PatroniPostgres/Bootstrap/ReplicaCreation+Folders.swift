@@ -10,44 +10,44 @@ import SystemPackage
 extension ReplicaCreation {
     /// Writes the clone marker, listing the external directories that are still empty. Returns a warning for each
     /// directory that is not empty and will block the clone.
-    func begin(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
-        var folders: [OutsideFolder] = []
+    func recordCloneStart(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
+        var directories: [ExternalDirectory] = []
         if let source {
-            folders = await tablespaces(of: source, arguments).map {
-                OutsideFolder(kind: .tablespace, path: FilePath($0))
+            directories = await tablespaces(of: source, arguments).map {
+                ExternalDirectory(kind: .tablespace, path: FilePath($0))
             }
         }
         for argument in arguments where argument.hasPrefix("--waldir=") {
-            folders.append(OutsideFolder(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
+            directories.append(ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
         }
-        let (data, all) = (server.files.data, folders)
+        let (data, all) = (server.files.data, directories)
         return await offPool { () -> [String] in
-            let taken = all.filter {
+            let nonEmpty = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
             }
             // A method that keeps existing data resumes from an earlier clone, so the directories of that clone stay on
             // the list.
-            let earlier = CopyRecord.read(data)?.folders ?? []
-            let record = CopyRecord(folders: all.filter { !taken.contains($0) && !earlier.contains($0) } + earlier)
+            let earlier = CloneMarker.read(data)?.directories ?? []
+            let record = CloneMarker(directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
                 // The parent directory is created as pg_basebackup would create it. This is skipped for root, because
                 // the server's user would not own the directory.
-                if Machine.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
+                if SystemInfo.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
                 try record.write(data)
             } catch {
                 logger.debug("the copy is not written down: \(error)")
             }
-            return taken.map { folder in
+            return nonEmpty.map { directory in
                 let map = ", or map the tablespace to another folder with basebackup's tablespace-mapping"
-                return "\(folder.path) is not empty, and what is in it is not from a copy: it stays. Empty it"
-                    + (folder.kind == .tablespace ? map : "")
+                return "\(directory.path) is not empty, and what is in it is not from a copy: it stays. Empty it"
+                    + (directory.kind == .tablespace ? map : "")
             }
         }
     }
 
-    func end() async {
+    func removeCloneMarker() async {
         let data = server.files.data
-        await offPool { () -> Void in try? CopyRecord.remove(data) }
+        await offPool { () -> Void in try? CloneMarker.remove(data) }
     }
 
     /// Returns the local paths of the source server's tablespaces, or an empty array if the source cannot be queried.
@@ -56,15 +56,15 @@ extension ReplicaCreation {
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
             let login = ConnectionString(to: source, as: user, database: server.settings.database)
-            guard let rows = try? await SQLConnection.ask(login, query, by: deadline, time: time) else { continue }
-            return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map { Self.place(of: $0, arguments) }
+            guard let rows = try? await SQLConnection.queryOnce(login, query, by: deadline, time: time) else { continue }
+            return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map { Self.mappedLocation(of: $0, arguments) }
         }
         logger.debug("the source doesn't tell where its tablespaces are")
         return []
     }
 
     /// Applies `--tablespace-mapping=OLD=NEW` to a location. An equals sign in a path is escaped with a backslash.
-    package static func place(of location: String, _ arguments: [String]) -> String {
+    package static func mappedLocation(of location: String, _ arguments: [String]) -> String {
         for argument in arguments where argument.hasPrefix("--tablespace-mapping=") {
             var names = [""]
             var rest = argument.dropFirst("--tablespace-mapping=".count)

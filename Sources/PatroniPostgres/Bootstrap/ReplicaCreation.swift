@@ -52,7 +52,7 @@ package struct ReplicaCreation: Sendable {
     var worksWithoutMember: Bool { methods.contains(where: worksWithoutMember) }
 
     private func worksWithoutMember(_ method: String) -> Bool {
-        method != "basebackup" && server.settings.methods[method]?["no_leader"].flatMap(Tags.truth) == true
+        method != "basebackup" && server.settings.methods[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
     }
 
     /// Tries the methods in order and returns the name of the first that succeeds. If `source` is nil, only methods
@@ -90,7 +90,7 @@ package struct ReplicaCreation: Sendable {
             let method = methods.removeFirst()
             var failure =
                 method == "basebackup"
-                ? try await baseBackup(address, text, environment) : try await run(method, text, environment)
+                ? try await runBaseBackup(address, text, environment) : try await run(method, text, environment)
             if failure == nil, method != "basebackup", let version = await outdatedVersion() {
                 failure = "\(method) restored a backup of PostgreSQL \(version)"
                 logger.error("\(failure ?? ""), which is from before a major upgrade")
@@ -99,9 +99,9 @@ package struct ReplicaCreation: Sendable {
             }
             guard let failure else {
                 logger.info("replica has been created using \(method)")
-                await end()
+                await removeCloneMarker()
                 do throws(FileError) {
-                    try await ServerConfiguration(server).prepareRestored(ServerParameters.wanted(server))
+                    try await ServerConfiguration(server).prepareRestored(ServerParameters.desired(server))
                 } catch { throw .file(error) }
                 return method
             }
@@ -118,7 +118,7 @@ package struct ReplicaCreation: Sendable {
 
     /// Runs pg_basebackup up to twice, five seconds apart. Returns nil on success, and otherwise the failure message
     /// (HA-070).
-    private func baseBackup(
+    private func runBaseBackup(
         _ source: ServerAddress?, _ connection: String, _ environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
         let arguments = baseBackupArguments(connection)
@@ -129,11 +129,11 @@ package struct ReplicaCreation: Sendable {
                 await time.sleep(until: time.now + .seconds(5))
             }
             try await removeData()
-            for obstacle in await begin(from: source, arguments) { logger.warning("\(obstacle)") }
-            let result = try await program(programs.path(.baseBackup), arguments, environment)
+            for obstacle in await recordCloneStart(from: source, arguments) { logger.warning("\(obstacle)") }
+            let result = try await runTool(programs.path(.baseBackup), arguments, environment)
             switch result {
             case .success(let result) where result.isSuccess: return nil
-            case .success(let result): failure = "pg_basebackup ended with \(result.ending): \(result.complaint)"
+            case .success(let result): failure = "pg_basebackup ended with \(result.termination): \(result.errorSummary)"
             case .failure(let error): failure = error.description
             }
             logger.error("Error when fetching backup: \(failure)")
@@ -144,7 +144,7 @@ package struct ReplicaCreation: Sendable {
 
     package func baseBackupArguments(_ connection: String) -> [String] {
         let configured = server.settings.methods["basebackup"].flatMap(ToolOption.read) ?? []
-        let options = ToolOptions(configured, forbidden: ToolOptions.baseBackup(version: server.version))
+        let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
         for name in options.forbidden { logger.error("\(name) option for basebackup is not allowed") }
         var arguments = ["--pgdata=\(server.files.data)", "-X", "stream", "--dbname=\(connection)"]
         for argument in options.arguments {
@@ -166,16 +166,16 @@ package struct ReplicaCreation: Sendable {
         _ method: String, _ connection: String, _ environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
         let section = server.settings.methods[method]?.object ?? JSONObject()
-        let keepsData = section["keep_data"].flatMap(Tags.truth) ?? false
+        let keepsData = section["keep_data"].flatMap(Tags.parseBoolean) ?? false
         if keepsData { logger.info("Leaving data directory uncleaned") } else { try await removeData() }
         let command = section["command"]?.string ?? method
-        guard let words = CommandWords(command) else { return "\(method): can't make out the words of: \(command)" }
+        guard let words = ParsedCommand(command) else { return "\(method): can't make out the words of: \(command)" }
         let arguments = words.arguments + customArguments(section, connection)
-        _ = await begin(from: nil)
+        _ = await recordCloneStart(from: nil)
         let failure: String
-        switch try await program(words.executable, arguments, environment) {
+        switch try await runTool(words.executable, arguments, environment) {
         case .success(let result) where result.isSuccess: return nil
-        case .success(let result): failure = "\(method) ended with \(result.ending): \(result.complaint)"
+        case .success(let result): failure = "\(method) ended with \(result.termination): \(result.errorSummary)"
         case .failure(let error): failure = "\(method): \(error)"
         }
         logger.error("Error creating replica using method \(failure)")
@@ -188,7 +188,7 @@ package struct ReplicaCreation: Sendable {
     func customArguments(_ section: JSONObject, _ connection: String) -> [String] {
         var values = section
         values["command"] = nil
-        if values["no_params"].flatMap(Tags.truth) == true {
+        if values["no_params"].flatMap(Tags.parseBoolean) == true {
             for key in ["no_params", "no_leader", "keep_data"] { values[key] = nil }
         } else {
             values["scope"] = .string(server.scope)
@@ -199,7 +199,7 @@ package struct ReplicaCreation: Sendable {
         return values.pairs.map { "--\($0.key)=\(Parameters.text($0.value) ?? "None")" }
     }
 
-    private func program(
+    private func runTool(
         _ executable: String, _ arguments: [String], _ environment: [String: String]
     ) async throws(ReplicaCreationError) -> Result<ProgramResult, ProgramError> {
         do throws(ProgramError) {
@@ -218,7 +218,7 @@ package struct ReplicaCreation: Sendable {
     private func removeData() async throws(ReplicaCreationError) {
         do throws(RemovalError) {
             let outcome = try await DataDirectoryRemoval.remove(server.files.data, version: server.version / 10000)
-            for complaint in outcome.complaints { logger.warning("\(complaint)") }
+            for warning in outcome.warnings { logger.warning("\(warning)") }
         } catch { throw .removal(error) }
     }
 }

@@ -7,7 +7,7 @@ package enum SQLQuoting {
 
     /// Quotes the name only if its characters require it. Keywords are not detected, so the name should follow a schema
     /// qualifier.
-    package static func name(_ name: String) -> String {
+    package static func identifierIfNeeded(_ name: String) -> String {
         let isPlain = name.utf8.allSatisfy { byte in
             switch byte {
             case 0x61...0x7A, 0x30...0x39, 0x5F: true

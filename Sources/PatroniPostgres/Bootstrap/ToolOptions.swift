@@ -20,15 +20,15 @@ struct ToolOptions {
 
     /// Removes shell quotes from a value that is a single word (CFG-047).
     private static func unquote(_ value: String) -> String {
-        guard let words = CommandWords(value), words.arguments.isEmpty else { return value }
+        guard let words = ParsedCommand(value), words.arguments.isEmpty else { return value }
         return words.executable
     }
 
-    static let initdb: Set<String> = ["pgdata", "nosync", "pwfile", "sync-only", "version"]
+    static let forbiddenForInitdb: Set<String> = ["pgdata", "nosync", "pwfile", "sync-only", "version"]
 
     /// Returns the forbidden pg_basebackup options. PostgreSQL 15 and later allow `compress` for server-side
     /// compression, which the caller checks.
-    static func baseBackup(version: Int) -> Set<String> {
+    static func forbiddenForBaseBackup(version: Int) -> Set<String> {
         var names: Set<String> = [
             "pgdata", "format", "wal-method", "xlog-method", "gzip", "version", "dbname", "host", "port", "username",
             "password",
@@ -38,7 +38,7 @@ struct ToolOptions {
     }
 
     /// The forbidden pg_rewind options (HA-241).
-    static let rewind: Set<String> = [
+    static let forbiddenForRewind: Set<String> = [
         "target-pgdata", "source-pgdata", "source-server", "write-recovery-conf", "dry-run", "restore-target-wal",
         "config-file", "no-ensure-shutdown", "version", "help",
     ]

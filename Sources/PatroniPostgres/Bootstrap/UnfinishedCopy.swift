@@ -4,45 +4,45 @@ import PatroniPlatform
 import SystemPackage
 
 /// A partially cloned or partially removed data directory, from which PostgreSQL cannot start.
-enum UnfinishedCopy {
+enum IncompleteDataDirectory {
     /// The path to which the control file is moved during a removal. Without its control file, the directory is not a
     /// valid cluster.
-    static let condemned = "global/pg_control.removed"
+    static let removalMarker = "global/pg_control.removed"
 
     /// Returns whether the directory is incomplete and unused, so that the next clone may replace it. This call blocks.
-    static func isIn(_ data: FilePath) -> Bool { isLeft(in: data) && !isWorkedOn(data) }
+    static func isAbandoned(_ data: FilePath) -> Bool { isIncomplete(at: data) && !isInUse(data) }
 
     /// A directory is complete if a server has ever started in it. It is also complete if it has a control file, unless
     /// the base backup had not yet flushed its files.
-    private static func isLeft(in data: FilePath) -> Bool {
+    private static func isIncomplete(at data: FilePath) -> Bool {
         func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")
-        if !hasControl, has(condemned) { return true }
+        if !hasControl, has(removalMarker) { return true }
         // Every postmaster start writes `postmaster.opts`, and base backups never include it.
         if has("postmaster.opts") || has("postmaster.pid") { return false }
         // pg_basebackup gives the manifest its final name only after all files are on disk.
         if hasControl { return has("backup_manifest.tmp") && has("backup_label") }
-        return has("backup_label") || FileReading.exists(CopyRecord.path(data)) && hasFiles(data)
+        return has("backup_label") || FileReading.exists(CloneMarker.path(data)) && hasFiles(data)
     }
 
     /// Returns whether another process is using the directory. A restore can outlive the agent that started it, or be
     /// run by an operator.
-    private static func isWorkedOn(_ data: FilePath) -> Bool {
-        let places = Set([data, FileReading.realPath(data) ?? data])
+    private static func isInUse(_ data: FilePath) -> Bool {
+        let paths = Set([data, FileReading.realPath(data) ?? data])
         return ProcessTable.all().contains { process in
-            guard process.pid != Machine.processID else { return false }
+            guard process.pid != SystemInfo.processID else { return false }
             let words = ProcessTable.commandLine(of: process.pid)
-            if words.contains(where: { word in places.contains { word == $0.string || word.hasSuffix("=\($0)") } }) {
+            if words.contains(where: { word in paths.contains { word == $0.string || word.hasSuffix("=\($0)") } }) {
                 return true
             }
-            return writes(process.pid, below: places)
+            return hasFileOpenForWriting(process.pid, below: paths)
         }
     }
 
-    private static func writes(_ pid: Int32, below places: Set<FilePath>) -> Bool {
+    private static func hasFileOpenForWriting(_ pid: Int32, below paths: Set<FilePath>) -> Bool {
         for number in (try? FileReading.names(in: FilePath("/proc/\(pid)/fd"))) ?? [] {
-            guard let file = FileReading.link(FilePath("/proc/\(pid)/fd/\(number)")),
-                places.contains(where: { file.starts(with: $0) }),
+            guard let file = FileReading.linkTarget(FilePath("/proc/\(pid)/fd/\(number)")),
+                paths.contains(where: { file.starts(with: $0) }),
                 let information = try? FileReading.text(FilePath("/proc/\(pid)/fdinfo/\(number)"))
             else { continue }
             // The flags are octal. The lowest two bits are the access mode, and zero means read-only.

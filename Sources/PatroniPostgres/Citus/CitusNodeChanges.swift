@@ -18,23 +18,23 @@ enum CitusNodeChanges {
             return [.add(wanted.primary, group: wanted.group, isPrimary: true)]
                 + wanted.secondaries.map { .add($0, group: wanted.group, isPrimary: false) }
         }
-        let place = isHidden ? wanted.primary.hidden : wanted.primary
+        let target = isHidden ? wanted.primary.hidden : wanted.primary
         let standbys = rows.filter { !$0.isPrimary }
-        var free = standbys.filter { !wanted.secondaries.contains($0.address) }
+        var unusedRows = standbys.filter { !wanted.secondaries.contains($0.address) }
         var missing = wanted.secondaries.filter { address in !standbys.contains { $0.address == address } }
         var changes: [CitusNodeChange] = []
-        if primary.address != place {
-            if let index = free.firstIndex(where: { $0.address == place }) {
-                changes += swap(primary, free.remove(at: index), &missing)
+        if primary.address != target {
+            if let index = unusedRows.firstIndex(where: { $0.address == target }) {
+                changes += swap(primary, unusedRows.remove(at: index), &missing)
             }
-            changes.append(.move(id: primary.id, to: place))
+            changes.append(.move(id: primary.id, to: target))
         }
-        while !free.isEmpty, !missing.isEmpty {
-            changes.append(.move(id: free.removeFirst().id, to: missing.removeFirst()))
+        while !unusedRows.isEmpty, !missing.isEmpty {
+            changes.append(.move(id: unusedRows.removeFirst().id, to: missing.removeFirst()))
         }
         // The next comparison makes the remaining changes.
         if hasMoved || !changes.isEmpty { return changes }
-        return free.map { .remove($0.address) }
+        return unusedRows.map { .remove($0.address) }
             + missing.map { .add($0, group: wanted.group, isPrimary: false) }
     }
 
@@ -43,7 +43,7 @@ enum CitusNodeChanges {
     private static func swap(
         _ primary: CitusNodeRow, _ promoted: CitusNodeRow, _ missing: inout [Endpoint]
     ) -> [CitusNodeChange] {
-        let old = primary.address.shown
+        let old = primary.address.unhidden
         if let index = missing.firstIndex(of: old) {
             missing.remove(at: index)
         } else if !missing.isEmpty {
@@ -55,11 +55,11 @@ enum CitusNodeChanges {
 }
 
 extension Endpoint {
-    private static let mark = "-demoted"
+    private static let hiddenSuffix = "-demoted"
 
     /// This endpoint with a host name that does not resolve.
-    fileprivate var hidden: Endpoint { Endpoint(host: host + Self.mark, port: port) }
-    fileprivate var shown: Endpoint {
-        host.hasSuffix(Self.mark) ? Endpoint(host: String(host.dropLast(Self.mark.count)), port: port) : self
+    fileprivate var hidden: Endpoint { Endpoint(host: host + Self.hiddenSuffix, port: port) }
+    fileprivate var unhidden: Endpoint {
+        host.hasSuffix(Self.hiddenSuffix) ? Endpoint(host: String(host.dropLast(Self.hiddenSuffix.count)), port: port) : self
     }
 }

@@ -34,18 +34,18 @@ enum CitusNodeChange: Sendable, Hashable {
     /// terminates them.
     func statement(cooldown: Duration) -> (sql: String, parameters: [String?]) {
         switch self {
-        case .add(let place, let group, let isPrimary):
+        case .add(let endpoint, let group, let isPrimary):
             (
                 "SELECT pg_catalog.citus_add_node($1, $2, $3, $4, 'default')",
-                [place.host, String(place.port), String(group), isPrimary ? "primary" : "secondary"]
+                [endpoint.host, String(endpoint.port), String(group), isPrimary ? "primary" : "secondary"]
             )
-        case .move(let id, let place):
+        case .move(let id, let endpoint):
             (
                 "SELECT pg_catalog.citus_update_node($1, $2, $3, true, $4)",
-                [String(id), place.host, String(place.port), String(cooldown.inNanoseconds / 1_000_000)]
+                [String(id), endpoint.host, String(endpoint.port), String(cooldown.inNanoseconds / 1_000_000)]
             )
-        case .remove(let place):
-            ("SELECT pg_catalog.citus_remove_node($1, $2)", [place.host, String(place.port)])
+        case .remove(let endpoint):
+            ("SELECT pg_catalog.citus_remove_node($1, $2)", [endpoint.host, String(endpoint.port)])
         }
     }
 }

@@ -7,95 +7,95 @@ import PatroniPorts
 import PatroniSupport
 
 /// Applies the updates from ``CitusUpdateQueue`` on a dedicated connection.
-actor CitusNodes: CitusNodeTable {
+actor CitusNodeManager: CitusNodeTable {
     /// Opens a connection to the Citus database.
-    typealias Opening = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
+    typealias ConnectionFactory = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
 
-    private let open: Opening
+    private let open: ConnectionFactory
     private let time: any TimeSource
     private let log: Logger
-    private var keeper = CitusKeeper()
+    private var queue = CitusUpdateQueue()
     private var connection: SQLConnection?
-    private var work: Task<Void, Never>?
+    private var worker: Task<Void, Never>?
     private var alarm: Alarm?
     /// The callers that are waiting for an update, keyed by its ID.
-    private var waiting: [Int: CheckedContinuation<Void, Never>] = [:]
+    private var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
     /// Incremented when this server stops being the primary. The results of work started in an earlier generation are
     /// ignored.
-    private var era = 0
+    private var generation = 0
     /// The most recent error. It is logged only once, although it recurs with every comparison.
-    private var complaint = ""
+    private var lastError = ""
 
-    init(time: any TimeSource, logger: Logger, open: @escaping Opening) {
+    init(time: any TimeSource, logger: Logger, open: @escaping ConnectionFactory) {
         self.open = open
         self.time = time
         log = logger
     }
 
     /// Queues the periodic comparison with the topology that was read from the DCS at `seen`.
-    func compare(_ wanted: [CitusTopology], seen: Moment) {
-        keeper.compare(wanted, seen: seen)
-        goOn()
+    func reconcile(_ wanted: [CitusTopology], seen: Moment) {
+        queue.reconcile(wanted, seen: seen)
+        startProcessing()
     }
 
     /// Handles a worker's notice. If the worker is about to stop its primary, this waits until that primary is hidden
     /// and clients are blocked. Otherwise it returns immediately.
-    func take(_ notice: CitusNotice, _ wanted: CitusTopology) async {
-        let number = keeper.take(notice, wanted, at: time.now)
-        goOn()
+    func handle(_ notice: CitusNotice, _ wanted: CitusTopology) async {
+        let number = queue.enqueue(notice, wanted, at: time.now)
+        startProcessing()
         guard notice.kind == .beforeDemote else { return }
-        await withCheckedContinuation { waiting[number] = $0 }
+        await withCheckedContinuation { waiters[number] = $0 }
     }
 
     /// Discards all pending work because this server is no longer the primary (HA-336).
-    func forget() async {
-        era += 1
-        keeper = CitusKeeper()
-        alarm?.callOff()
-        releaseWaiting()
-        work?.cancel()
-        await work?.value
+    func reset() async {
+        generation += 1
+        queue = CitusUpdateQueue()
+        alarm?.cancel()
+        resumeWaiters()
+        worker?.cancel()
+        await worker?.value
         await disconnect()
-        goOn()
+        startProcessing()
     }
 
-    private func goOn() {
-        alarm?.callOff()
-        if work == nil { work = Task { await self.workOff() } }
+    private func startProcessing() {
+        alarm?.cancel()
+        if worker == nil { worker = Task { await self.processQueue() } }
     }
 
-    private func workOff() async {
-        defer { work = nil }
+    private func processQueue() async {
+        defer { worker = nil }
         while !Task.isCancelled {
-            switch keeper.next(at: time.now) {
-            case .nothing: return
+            switch queue.next(at: time.now) {
+            case .idle: return
             case .wait(let end):
-                alarm = time.alarm(at: end) { [weak self] in Task { await self?.goOn() } }
+                alarm = time.alarm(at: end) { [weak self] in Task { await self?.startProcessing() } }
                 return
             case .rollBack:
                 log.warning(
-                    "Citus: group \(keeper.transaction?.group ?? 0) has not told of its new primary in time; statements that waited for it go on"
+                    "Citus: group \(queue.transaction?.group ?? 0) has not told of its new primary in time; statements that waited for it go on"
                 )
-                keeper.transactionEnded()
+                queue.clearTransaction()
                 await disconnect()
-            case .change(let order): await carryOut(order)
+            case .change(let update): await process(update)
             }
         }
     }
 
-    private func carryOut(_ order: CitusKeeper.Order) async {
-        let began = era
+    private func process(_ update: CitusUpdateQueue.Update) async {
+        let startGeneration = generation
         var isOpen = false
         do throws(SQLError) {
-            isOpen = try await change(order)
-            if era == began { complaint = "" }
+            isOpen = try await apply(update)
+            if generation == startGeneration { lastError = "" }
         } catch {
             // Closing the connection makes the server roll back its transaction.
             await disconnect()
-            if era == began, "\(error)" != complaint {
-                complaint = "\(error)"
-                let group = order.wanted.group
-                if error.isEndOfPrimary {
+            if generation == startGeneration, "\(error)" != lastError {
+                lastError = "\(error)"
+                let group = update.desired.group
+                if error.indicatesDemotion {
                     log.info(
                         "Citus: this server stops being the primary, so the next one changes pg_dist_node: \(error)")
                 } else {
@@ -103,40 +103,40 @@ actor CitusNodes: CitusNodeTable {
                 }
             }
         }
-        if era == began { keeper.ended(order, isOpen: isOpen, at: time.now) }
-        releaseWaiting()
+        if generation == startGeneration { queue.finish(update, isOpen: isOpen, at: time.now) }
+        resumeWaiters()
     }
 
     /// Applies an update and returns whether its transaction is still open.
-    private func change(_ order: CitusKeeper.Order) async throws(SQLError) -> Bool {
+    private func apply(_ update: CitusUpdateQueue.Update) async throws(SQLError) -> Bool {
         // Citus terminates running statements after the cooldown, so a lock wait cannot last much longer.
-        let deadline = time.now + order.cooldown + .seconds(10)
-        let connection = try await connected(by: deadline)
-        let isOpen = keeper.transaction != nil
+        let deadline = time.now + update.cooldown + .seconds(10)
+        let connection = try await ensureConnected(by: deadline)
+        let isOpen = queue.transaction != nil
         let rows = try await connection.query(CitusNodeRow.query, by: deadline).compactMap(CitusNodeRow.init)
         let changes = CitusNodeChanges.between(
-            rows, and: order.wanted, isHidden: order.hidesPrimary, hasMoved: isOpen)
+            rows, and: update.desired, isHidden: update.hidesPrimary, hasMoved: isOpen)
         if changes.isEmpty, !isOpen { return false }
         if !isOpen { try await connection.execute("BEGIN", by: deadline) }
         for change in changes {
-            let statement = change.statement(cooldown: order.cooldown)
+            let statement = change.statement(cooldown: update.cooldown)
             _ = try await connection.query(statement.sql, statement.parameters, by: deadline)
         }
-        if order.isPreparation { return true }
+        if update.keepsTransactionOpen { return true }
         try await connection.execute("COMMIT", by: deadline)
         return false
     }
 
-    private func connected(by deadline: Moment) async throws(SQLError) -> SQLConnection {
+    private func ensureConnected(by deadline: Moment) async throws(SQLError) -> SQLConnection {
         if let connection, await connection.isOpen { return connection }
         // The transaction ended with the old connection.
-        keeper.transactionEnded()
-        let made = try await open(min(deadline, time.now + .seconds(3)))
+        queue.clearTransaction()
+        let newConnection = try await open(min(deadline, time.now + .seconds(3)))
         // `pg_dist_node` is reconciled after every failover, so its changes need no synchronous standby. A coordinator
         // standby that is down, as after a failover, must not block the clients of a worker.
-        try await made.execute("SET synchronous_commit = local", by: deadline)
-        connection = made
-        return made
+        try await newConnection.execute("SET synchronous_commit = local", by: deadline)
+        connection = newConnection
+        return newConnection
     }
 
     private func disconnect() async {
@@ -146,16 +146,16 @@ actor CitusNodes: CitusNodeTable {
     }
 
     /// Resumes the callers whose update has been applied, abandoned or superseded.
-    private func releaseWaiting() {
-        let open = Set(keeper.orders.map(\.number))
-        for number in waiting.keys where !open.contains(number) { waiting.removeValue(forKey: number)?.resume() }
+    private func resumeWaiters() {
+        let open = Set(queue.updates.map(\.id))
+        for number in waiters.keys where !open.contains(number) { waiters.removeValue(forKey: number)?.resume() }
     }
 }
 
 extension SQLError {
     /// Whether the server is shutting down or has become a replica, as in every switchover of the coordinator. The next
     /// primary reconciles `pg_dist_node` again.
-    var isEndOfPrimary: Bool {
+    var indicatesDemotion: Bool {
         switch self {
         case .connectionLost, .cancelled, .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): true
         // SQLSTATE 25006 is read_only_sql_transaction.

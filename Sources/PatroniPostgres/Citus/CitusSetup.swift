@@ -18,9 +18,9 @@ struct CitusSetup: Sendable {
     func run(by deadline: Moment) async throws(BootstrapError) {
         do throws(SQLError) {
             if citus.database != settings.database { try await createDatabase(by: deadline) }
-            var place = BootstrapUsers.patient(settings.localConnection(.patroni))
-            place["dbname"] = citus.database
-            let connection = try await SQLConnection.open(place, by: deadline)
+            var target = BootstrapUsers.setupConnection(settings.localConnection(.patroni))
+            target["dbname"] = citus.database
+            let connection = try await SQLConnection.open(target, by: deadline)
             for (sql, parameters) in statements {
                 _ = try await connection.query(sql, parameters, by: deadline)
             }
@@ -30,7 +30,7 @@ struct CitusSetup: Sendable {
 
     private func createDatabase(by deadline: Moment) async throws(SQLError) {
         let connection = try await SQLConnection.open(
-            BootstrapUsers.patient(settings.localConnection(.patroni)), by: deadline)
+            BootstrapUsers.setupConnection(settings.localConnection(.patroni)), by: deadline)
         do throws(SQLError) {
             try await connection.execute("CREATE DATABASE \(SQLQuoting.identifier(citus.database))", by: deadline)
         } catch  where error.sqlState == "42P04" {
@@ -50,11 +50,11 @@ struct CitusSetup: Sendable {
             result.append(("INSERT INTO pg_catalog.pg_dist_authinfo VALUES (0, current_user, $1)", [login.text]))
         }
         if citus.isCoordinator {
-            let place = settings.connectAddress
+            let target = settings.connectAddress
             result.append(
                 (
                     "SELECT pg_catalog.citus_set_coordinator_host($1, $2, 'primary', 'default')",
-                    [place.host, String(place.port)]
+                    [target.host, String(target.port)]
                 ))
         }
         return result

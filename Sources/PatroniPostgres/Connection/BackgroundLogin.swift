@@ -13,7 +13,7 @@ actor BackgroundLogin {
 
     private struct Attempt {
         var parameters: ConnectionString
-        var outcome: PendingAnswer<Outcome>
+        var outcome: PendingValue<Outcome>
         var task: Task<Void, Never>
     }
 
@@ -57,7 +57,7 @@ actor BackgroundLogin {
 
     private func isObsolete(_ attempt: Attempt, _ parameters: ConnectionString) async -> Bool {
         if attempt.parameters != parameters { return true }
-        guard let outcome = attempt.outcome.given else { return false }
+        guard let outcome = attempt.outcome.resolvedValue else { return false }
         switch outcome.result {
         case .success(let connection): return await !connection.isOpen
         case .failure: return time.now - outcome.at > Self.failureLifetime
@@ -65,7 +65,7 @@ actor BackgroundLogin {
     }
 
     private func start(_ parameters: ConnectionString) -> Attempt {
-        let outcome = PendingAnswer<Outcome>()
+        let outcome = PendingValue<Outcome>()
         let task = Task { [time, setup] in
             let result = await Result.of { () async throws(SQLError) -> SQLConnection in
                 let deadline = time.now + Self.timeout
@@ -73,7 +73,7 @@ actor BackgroundLogin {
                 if let setup { try await connection.execute(setup, by: deadline) }
                 return connection
             }
-            outcome.give(Outcome(result: result, at: time.now))
+            outcome.resolve(Outcome(result: result, at: time.now))
         }
         return Attempt(parameters: parameters, outcome: outcome, task: task)
     }

@@ -23,7 +23,7 @@ package actor SQLConnection {
     /// The PID of the backend that serves this connection.
     private(set) var backendPID: Int32 = 0
     /// The address of the connected server, which matters if the connection string lists several hosts.
-    package private(set) var place: ServerAddress?
+    package private(set) var serverAddress: ServerAddress?
 
     /// Opens a connection. If there are several hosts or addresses, the time until the deadline is divided among them.
     package static func open(
@@ -32,7 +32,7 @@ package actor SQLConnection {
         let connection = try SQLConnection(time)
         // libpq resolves host names synchronously and without a timeout. Shortly after the deadline, the attempt is
         // therefore abandoned on its thread. If it connects later, the connection is closed.
-        let result = await abandoning(by: deadline + .milliseconds(200), time: time) {
+        let result = await withDeadline(deadline + .milliseconds(200), time: time) {
             () -> Result<Void, SQLError> in
             do throws(SQLError) { return .success(try await connection.connect(parameters, by: deadline)) } catch {
                 return .failure(error)
@@ -45,7 +45,7 @@ package actor SQLConnection {
 
     /// Opens a connection, runs one statement and closes the connection.
     @discardableResult
-    package static func ask(
+    package static func queryOnce(
         _ server: ConnectionString, _ sql: String, _ parameters: [String?] = [], by deadline: Moment,
         time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {
@@ -105,7 +105,7 @@ package actor SQLConnection {
         try await cancellable { connection throws(SQLError) in
             try connection.prepare(statement, deadline)
             return try connection.exchange(statement.sql, deadline) { pg in
-                Self.withTexts(parameters) { values in
+                Self.withCStrings(parameters) { values in
                     PQsendQueryPrepared(pg, statement.name, Int32(parameters.count), values, nil, nil, 0)
                 }
             }
@@ -120,9 +120,9 @@ package actor SQLConnection {
 
     /// Runs a command that starts a replication stream, reads only the start of the stream and closes the connection.
     /// Throws the server's error if the server sends one instead of data.
-    nonisolated func tryStream(_ command: String, for patience: Duration, by deadline: Moment) async throws(SQLError) {
+    nonisolated func probeStream(_ command: String, for timeout: Duration, by deadline: Moment) async throws(SQLError) {
         try await cancellable { connection throws(SQLError) in
-            try connection.beginStream(command, patience, deadline)
+            try connection.beginStream(command, timeout, deadline)
         }
     }
 
@@ -142,7 +142,7 @@ package actor SQLConnection {
 
     private func run(_ sql: String, _ parameters: [String?], _ deadline: Moment) throws(SQLError) -> [SQLRow] {
         try exchange(sql, deadline) { pg in
-            Self.withTexts(parameters) { PQsendQueryParams(pg, sql, Int32(parameters.count), nil, $0, nil, nil, 0) }
+            Self.withCStrings(parameters) { PQsendQueryParams(pg, sql, Int32(parameters.count), nil, $0, nil, nil, 0) }
         }
     }
 
@@ -200,15 +200,15 @@ extension SQLConnection {
     /// unchanged, including the severity and the position in the statement.
     package nonisolated func executeClientScript(_ script: String) async throws(SQLError) -> SQLResult {
         try await cancellable { connection throws(SQLError) in
-            guard let handle = connection.handle else { throw .wasClosed }
+            guard let handle = connection.handle else { throw .alreadyClosed }
             do throws(SQLError) {
                 guard PQsendQuery(handle.pg, script) == 1 else { throw .connectionLost(handle.message) }
                 try connection.flush(handle, script, .distantFuture)
                 return try connection.results(handle, script, .distantFuture)
             } catch {
-                if error.isConnectionGone { connection.close() }
+                if error.isConnectionUnusable { connection.close() }
                 guard let state = error.sqlState else { throw .connectionLost(handle.verbatimMessage) }
-                throw .server(ServerComplaint(sqlState: state, message: handle.verbatimMessage))
+                throw .server(ServerErrorResponse(sqlState: state, message: handle.verbatimMessage))
             }
         }
     }
@@ -231,11 +231,11 @@ extension SQLConnection {
         defer { sockets.removeLast() }
         while true {
             if mayCancel, Task.isCancelled { return .cancelled }
-            let left = (deadline - time.now).inNanoseconds
-            if left <= 0 { return .timedOut }
+            let remaining = (deadline - time.now).inNanoseconds
+            if remaining <= 0 { return .timedOut }
             // The timeout is rounded up so that the loop does not spin during the last millisecond, and is capped at
             // one minute.
-            let count = poll(&sockets, nfds_t(sockets.count), Int32(min(60_000, left / 1_000_000 + 1)))
+            let count = poll(&sockets, nfds_t(sockets.count), Int32(min(60_000, remaining / 1_000_000 + 1)))
             if count <= 0 { continue }
             if sockets.dropLast().contains(where: { $0.revents != 0 }) { return .ready }
             wakeUp.clear()
@@ -246,11 +246,11 @@ extension SQLConnection {
         var race = ConnectionRace(parameters.attempts())
         var winner: LibpqHandle?
         while winner == nil {
-            let turn = try race.proceed(at: time.now, by: deadline)
+            let nextWakeUp = try race.startDueAttempts(at: time.now, by: deadline)
             var sockets = race.sockets
-            switch wait(&sockets, turn) {
+            switch wait(&sockets, nextWakeUp) {
             case .ready: winner = race.advance(sockets)
-            case .timedOut: if time.now >= deadline { throw race.silence }
+            case .timedOut: if time.now >= deadline { throw race.timeoutError }
             case .cancelled: throw .cancelled
             }
         }
@@ -259,7 +259,7 @@ extension SQLConnection {
         guard PQsetnonblocking(handle.pg, 1) == 0 else { throw handle.connectError }
         serverVersion = Int(PQserverVersion(handle.pg))
         backendPID = PQbackendPID(handle.pg)
-        place = handle.place
+        serverAddress = handle.serverAddress
         self.handle = handle
     }
 
@@ -267,7 +267,7 @@ extension SQLConnection {
     fileprivate func exchange(
         _ what: String, _ deadline: Moment, _ send: (OpaquePointer) -> Int32
     ) throws(SQLError) -> [SQLRow] {
-        guard isOpen, let handle else { throw .wasClosed }
+        guard isOpen, let handle else { throw .alreadyClosed }
         if Task.isCancelled { throw .cancelled }
         // The deadline can pass while the request is queued behind another statement. The connection remains usable.
         if time.now >= deadline { throw .timedOut(Self.shortened(what)) }
@@ -276,16 +276,16 @@ extension SQLConnection {
             try flush(handle, what, deadline)
             return try results(handle, what, deadline).rows
         } catch {
-            if error.isConnectionGone { self.handle = nil }
+            if error.isConnectionUnusable { self.handle = nil }
             throw error
         }
     }
 
     private func flush(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) {
         while true {
-            let left = PQflush(handle.pg)
-            if left == 0 { return }
-            if left < 0 { throw .connectionLost(handle.message) }
+            let remaining = PQflush(handle.pg)
+            if remaining == 0 { return }
+            if remaining < 0 { throw .connectionLost(handle.message) }
             switch wait(PQsocket(handle.pg), POLLIN | POLLOUT, deadline, mayCancel: false) {
             case .ready: if PQconsumeInput(handle.pg) == 0 { throw .connectionLost(handle.message) }
             case .timedOut, .cancelled: throw .timedOut(Self.shortened(what))
@@ -324,14 +324,14 @@ extension SQLConnection {
             default: failure = failure ?? handle.error(result)
             }
         }
-        if wasCancelled { throw failure?.isConnectionGone == true ? .connectionLost(handle.message) : .cancelled }
+        if wasCancelled { throw failure?.isConnectionUnusable == true ? .connectionLost(handle.message) : .cancelled }
         if let failure { throw failure }
         if PQstatus(handle.pg) == CONNECTION_BAD { throw .connectionLost(handle.message) }
         return last
     }
 
-    fileprivate func beginStream(_ command: String, _ patience: Duration, _ deadline: Moment) throws(SQLError) {
-        guard isOpen, let handle else { throw .wasClosed }
+    fileprivate func beginStream(_ command: String, _ timeout: Duration, _ deadline: Moment) throws(SQLError) {
+        guard isOpen, let handle else { throw .alreadyClosed }
         defer { self.handle = nil }
         guard PQsendQuery(handle.pg, command) == 1 else { throw .connectionLost(handle.message) }
         try flush(handle, command, deadline)
@@ -342,7 +342,7 @@ extension SQLConnection {
                 defer { PQclear(result) }
                 if PQresultStatus(result) == PGRES_FATAL_ERROR { throw handle.error(result) }
                 guard PQresultStatus(result) == PGRES_COPY_BOTH else { return }
-                end = min(deadline, time.now + patience)
+                end = min(deadline, time.now + timeout)
                 var bytes: UnsafeMutablePointer<CChar>?
                 var count = PQgetCopyData(handle.pg, &bytes, 1)
                 while count == 0 {
@@ -370,7 +370,7 @@ extension SQLConnection {
     }
 
     /// Calls `body` with the strings as an array of C strings, which are valid until `body` returns.
-    fileprivate static func withTexts<Result>(
+    fileprivate static func withCStrings<Result>(
         _ texts: [String?], _ body: (UnsafePointer<UnsafePointer<CChar>?>?) -> Result
     ) -> Result {
         let copies = texts.map { text in text.map { strdup($0) } ?? nil }

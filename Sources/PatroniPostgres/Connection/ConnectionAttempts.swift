@@ -7,40 +7,40 @@ extension ConnectionString {
     /// Returns one connection string per address, in order. A string that only libpq can interpret (a socket, a service
     /// or an invalid value) is not split. This call blocks while it resolves host names.
     func attempts() -> [ConnectionString] {
-        guard let hosts = parts("host"), parameters["hostaddr"] == nil else { return [self] }
-        let ports = parts("port") ?? []
+        guard let hosts = listValues("host"), parameters["hostaddr"] == nil else { return [self] }
+        let ports = listValues("port") ?? []
         guard ports.count < 2 || ports.count == hosts.count else { return [self] }
         let attempts = hosts.enumerated().flatMap { index, host in
-            var one = self
-            one["host"] = host
-            if ports.count > 1 { one["port"] = ports[index] }
-            return one.byAddress(host)
+            var single = self
+            single["host"] = host
+            if ports.count > 1 { single["port"] = ports[index] }
+            return single.resolvedAttempts(host)
         }
         guard attempts.count > 1, parameters["target_session_attrs"] == "prefer-standby" else { return attempts }
         // Each attempt covers only one server, so all addresses are tried for a standby first, and then again for any
         // server.
-        return ["standby", "any"].flatMap { wish in
+        return ["standby", "any"].flatMap { sessionAttribute in
             attempts.map { attempt in
-                var one = attempt
-                one["target_session_attrs"] = wish
-                return one
+                var single = attempt
+                single["target_session_attrs"] = sessionAttribute
+                return single
             }
         }
     }
 
-    private func parts(_ keyword: String) -> [String]? {
+    private func listValues(_ keyword: String) -> [String]? {
         parameters[keyword]?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed)
     }
 
-    private func byAddress(_ host: String) -> [ConnectionString] {
+    private func resolvedAttempts(_ host: String) -> [ConnectionString] {
         if host.isEmpty || host.hasPrefix("/") || host.hasPrefix("@") { return [self] }
         let addresses = HostResolver.addresses(of: host)
         if addresses.isEmpty || addresses == [host] { return [self] }
         return addresses.map { address in
-            var one = self
+            var single = self
             // `host` is kept in addition to `hostaddr`, because certificates and passfiles match on the host name.
-            one["hostaddr"] = address
-            return one
+            single["hostaddr"] = address
+            return single
         }
     }
 }

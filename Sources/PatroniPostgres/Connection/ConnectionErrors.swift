@@ -4,7 +4,7 @@
 package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     case cannotConnect(ConnectFailure, message: String)
     /// The server rejected the statement. The connection remains usable.
-    case server(ServerComplaint)
+    case server(ServerErrorResponse)
     /// The server did not respond by the deadline and might be hung. A cancel request was sent and the connection was
     /// closed.
     case timedOut(String)
@@ -29,7 +29,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .cannotConnect(_, let message): "could not connect to PostgreSQL: \(message)"
-        case .server(let complaint): complaint.description
+        case .server(let response): response.description
         case .timedOut(let what): "PostgreSQL did not answer in time: \(what)"
         case .connectionLost(let message): "the connection to PostgreSQL was lost: \(message)"
         case .cancelled: "the query was cancelled"
@@ -46,13 +46,13 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The five-character SQLSTATE, if the server returned one.
-    package var sqlState: String? { if case .server(let complaint) = self { complaint.sqlState } else { nil } }
+    package var sqlState: String? { if case .server(let response) = self { response.sqlState } else { nil } }
 
     /// The connection was already closed. Nothing was sent, so the statement can be retried on another connection.
-    static let wasClosed = SQLError.connectionLost("it is closed")
+    static let alreadyClosed = SQLError.connectionLost("it is closed")
 
     /// Whether the connection is unusable after this error.
-    package var isConnectionGone: Bool {
+    package var isConnectionUnusable: Bool {
         switch self {
         case .cannotConnect, .timedOut, .connectionLost: true
         case .server, .cancelled: false
@@ -61,7 +61,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 /// An error reported by the PostgreSQL server.
-package struct ServerComplaint: Sendable, Hashable, CustomStringConvertible {
+package struct ServerErrorResponse: Sendable, Hashable, CustomStringConvertible {
     var sqlState: String
     var message: String
     var detail: String?

@@ -14,7 +14,7 @@ final class LibpqHandle {
 
     /// Starts a non-blocking connection attempt.
     static func start(_ parameters: ConnectionString) -> LibpqHandle? {
-        let pairs = parameters.parameters.filter { knownKeywords.isEmpty || knownKeywords.contains($0.key) }
+        let pairs = parameters.parameters.filter { supportedKeywords.isEmpty || supportedKeywords.contains($0.key) }
             .sorted { $0.key < $1.key }
         let keys = pairs.map { strdup($0.key) } + [nil]
         let values = pairs.map { strdup($0.value) } + [nil]
@@ -40,7 +40,7 @@ final class LibpqHandle {
 
     /// The keywords that the installed libpq supports, or an empty set if they are unavailable. An older libpq rejects
     /// unknown keywords, and omitting them does not change which server is reached.
-    private static let knownKeywords: Set<String> = {
+    private static let supportedKeywords: Set<String> = {
         guard let options = PQconndefaults() else { return [] }
         defer { PQconninfoFree(options) }
         var (names, next) = (Set<String>(), options)
@@ -77,7 +77,7 @@ final class LibpqHandle {
         return port.isEmpty ? host : "\(host):\(port)"
     }
 
-    var place: ServerAddress? {
+    var serverAddress: ServerAddress? {
         guard let host = PQhost(pg), let port = PQport(pg) else { return nil }
         return ServerAddress(host: String(cString: host), port: String(cString: port))
     }
@@ -120,7 +120,7 @@ final class LibpqHandle {
         // The server closes the connection after these errors: shutdown, crash, dropped database or recovery conflict.
         if ["57P01", "57P02", "57P03", "57P04", "57P05"].contains(state) { return .connectionLost(text) }
         return .server(
-            ServerComplaint(
+            ServerErrorResponse(
                 sqlState: state, message: text, detail: field(Int32(UInt8(ascii: "D"))),
                 hint: field(Int32(UInt8(ascii: "H")))))
     }
@@ -131,7 +131,7 @@ final class LibpqHandle {
         guard let request = PQgetCancel(pg) else { return }
         // Ownership of the pointer passes to the new thread.
         let address = UInt(bitPattern: request)
-        let code = OwnThread.start(name: "sql cancel", stackBytes: 256 * 1024) {
+        let code = DedicatedThread.start(name: "sql cancel", stackBytes: 256 * 1024) {
             guard let request = OpaquePointer(bitPattern: address) else { return }
             var reason = [CChar](repeating: 0, count: 256)
             _ = PQcancel(request, &reason, Int32(reason.count))

@@ -9,7 +9,7 @@ package struct SystemIdentity: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     /// The timeline that a primary is writing or a replica is replaying.
     package var timeline: Timeline
-    var position: LSN
+    var lsn: LSN
 }
 
 /// Runs commands on short-lived replication connections, so that they occupy a WAL sender only briefly.
@@ -31,7 +31,7 @@ package enum ReplicationCommands {
         guard let row, let identifier = row["systemid"].flatMap(SystemIdentifier.init),
             let timeline = row.int("timeline").flatMap({ Timeline(number: $0) }), let position = row.lsn("xlogpos")
         else { throw .connectionLost("IDENTIFY_SYSTEM was answered oddly") }
-        return SystemIdentity(systemIdentifier: identifier, timeline: timeline, position: position)
+        return SystemIdentity(systemIdentifier: identifier, timeline: timeline, lsn: position)
     }
 
     /// Fetches the contents of a timeline history file on an open replication connection.

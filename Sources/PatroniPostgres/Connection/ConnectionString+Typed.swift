@@ -12,11 +12,11 @@ extension ConnectionString {
     /// environment variables.
     package init(typed text: String) throws(ConnectionStringError) {
         self.init()
-        var complaint: UnsafeMutablePointer<CChar>?
-        guard let options = PQconninfoParse(text, &complaint) else {
-            defer { PQfreemem(complaint) }
+        var errorMessage: UnsafeMutablePointer<CChar>?
+        guard let options = PQconninfoParse(text, &errorMessage) else {
+            defer { PQfreemem(errorMessage) }
             throw ConnectionStringError(
-                description: complaint.map { String(cString: $0).trimmed } ?? "no memory")
+                description: errorMessage.map { String(cString: $0).trimmed } ?? "no memory")
         }
         defer { PQconninfoFree(options) }
         var next = options

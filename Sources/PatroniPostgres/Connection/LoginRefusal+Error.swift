@@ -9,14 +9,14 @@ extension LoginRefusal {
         guard case .cannotConnect(let failure, let message) = error else { return nil }
         switch failure {
         // The message contains the file name in every locale.
-        case .authentication: self.init(message.contains("pg_hba.conf") ? .access : .login, message)
-        case .tooManyConnections: self.init(.connections, message)
+        case .authentication: self.init(message.contains("pg_hba.conf") ? .hostBasedAuthentication : .credentials, message)
+        case .tooManyConnections: self.init(.connectionLimit, message)
         case .refused: self.init(.address, message)
-        case .denied(let state) where !Self.isBroken(state): self.init(.other, message)
+        case .denied(let state) where !Self.isStorageFailure(state): self.init(.other, message)
         case .denied, .startingUp, .timedOut, .other: return nil
         }
     }
 
     /// Returns whether the SQLSTATE means that the server cannot read its own files and therefore rejects every login.
-    private static func isBroken(_ sqlState: String) -> Bool { ["58030", "XX001", "XX002"].contains(sqlState) }
+    private static func isStorageFailure(_ sqlState: String) -> Bool { ["58030", "XX001", "XX002"].contains(sqlState) }
 }

@@ -11,27 +11,27 @@ package final class ServerConnections {
     private let time: any TimeSource
 
     /// The connection for the status queries of the HA loop.
-    let status: Inspection
+    let status: ServerInspector
     /// The connection for the REST API.
-    let api: Inspection
+    let api: ServerInspector
     /// The connection for statements that can take longer than a status query.
     private var maintenance: SQLConnection?
     private let maintenanceLogin: BackgroundLogin
     /// The address of the running server, if the settings specify a different address for its next start (CFG-283).
-    private(set) var runningAddress: ServerPlace?
+    private(set) var runningAddress: ListenSettings?
 
     init(instance: LocalInstance, time: any TimeSource) {
         self.instance = instance
         self.time = time
-        status = Inspection(instance.settings, .heartbeat, time: time)
-        api = Inspection(instance.settings, .restAPI, time: time)
+        status = ServerInspector(instance.settings, .heartbeat, time: time)
+        api = ServerInspector(instance.settings, .restAPI, time: time)
         maintenanceLogin = BackgroundLogin(time: time)
     }
 
     /// The current settings, with the address at which the running server actually listens.
     package var settings: PostgresSettings {
         var settings = instance.settings
-        if let runningAddress { settings.place = runningAddress }
+        if let runningAddress { settings.listenSettings = runningAddress }
         return settings
     }
 
@@ -39,7 +39,7 @@ package final class ServerConnections {
     package var maintenanceParameters: ConnectionString { settings.localConnection(.patroni, statementTimeout: false) }
 
     /// Applies the current settings to future connections. If `runningAddress` is nil, they use the configured address.
-    func reconfigure(runningAddress: ServerPlace?) async {
+    func reconfigure(runningAddress: ListenSettings?) async {
         self.runningAddress = runningAddress
         await status.update(settings)
         await api.update(settings)
@@ -69,7 +69,7 @@ package final class ServerConnections {
         by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {
         if let maintenance {
-            do throws(SQLError) { return try await body(maintenance) } catch { if error != .wasClosed { throw error } }
+            do throws(SQLError) { return try await body(maintenance) } catch { if error != .alreadyClosed { throw error } }
         }
         return try await body(maintenanceConnection(by: deadline))
     }

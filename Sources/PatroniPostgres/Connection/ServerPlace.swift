@@ -8,7 +8,7 @@ import PatroniSupport
 
 /// The settings that determine how the agent and other clients reach the server, and that change only at a start
 /// (CFG-283).
-package struct ServerPlace: Sendable, Hashable {
+package struct ListenSettings: Sendable, Hashable {
     package var listenAddresses: String
     package var port: Int
     var socketDirectories: String?
@@ -17,15 +17,15 @@ package struct ServerPlace: Sendable, Hashable {
 
     /// Returns whether the server's listening sockets differ. A change to `connectAddress` alone takes effect
     /// immediately.
-    func isElsewhere(than other: ServerPlace) -> Bool {
+    func listensDifferently(from other: ListenSettings) -> Bool {
         (listenAddresses, port) != (other.listenAddresses, other.port) || socketDirectories != other.socketDirectories
     }
 }
 
 extension PostgresSettings {
-    package var place: ServerPlace {
+    package var listenSettings: ListenSettings {
         get {
-            ServerPlace(
+            ListenSettings(
                 listenAddresses: listenAddresses, port: port,
                 socketDirectories: parameters[Self.socketDirectories]?.string, connectAddress: connectAddress)
         }
@@ -41,23 +41,23 @@ extension PostgresSettings {
 extension Postmaster {
     /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`. An earlier agent might have
     /// started the server before the settings were changed.
-    package func place(unlike wanted: ServerPlace, by deadline: Moment) async -> ServerPlace? {
-        await file(by: deadline)?.place(unlike: wanted)
+    package func listenSettings(differingFrom wanted: ListenSettings, by deadline: Moment) async -> ListenSettings? {
+        await pidFile(by: deadline)?.listenSettings(differingFrom: wanted)
     }
 }
 
 extension PostmasterFile {
-    func place(unlike wanted: ServerPlace) -> ServerPlace? {
-        var place = wanted
+    func listenSettings(differingFrom wanted: ListenSettings) -> ListenSettings? {
+        var actual = wanted
         if let port, port != wanted.port {
-            place.port = port
+            actual.port = port
             // If clients use a different port than the server listens on, that port is known only from the
             // configuration.
-            if wanted.connectAddress.port == wanted.port { place.connectAddress.port = port }
-            if let socketDirectory { place.socketDirectories = socketDirectory }
+            if wanted.connectAddress.port == wanted.port { actual.connectAddress.port = port }
+            if let socketDirectory { actual.socketDirectories = socketDirectory }
         }
         let addresses = wanted.listenAddresses.split(separator: ",").map(\.trimmed)
-        if let listenAddress, !addresses.contains(listenAddress) { place.listenAddresses = listenAddress }
-        return place == wanted ? nil : place
+        if let listenAddress, !addresses.contains(listenAddress) { actual.listenAddresses = listenAddress }
+        return actual == wanted ? nil : actual
     }
 }

@@ -6,28 +6,28 @@ import PatroniPlatform
 import PatroniSupport
 
 /// A test request for the WAL that a replica needs next.
-struct StreamTrial: Sendable {
+struct StreamProbe: Sendable {
     /// The WAL receiver's connection string, including the password.
     var upstream: ConnectionString
     var slot: String?
     var timeline: Timeline
     /// The start of the next required segment, which is where a WAL receiver starts streaming.
-    var position: LSN
+    var startLSN: LSN
 
     /// How long to wait for data. An upstream that accepts the command may have nothing to send yet.
-    private static let patience: Duration = .milliseconds(300)
+    private static let timeout: Duration = .milliseconds(300)
 
     /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The slot is tested only if
     /// streaming without it works, because a slot serves one connection at a time.
     func obstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamObstacle? {
-        let rest = "PHYSICAL \(position) TIMELINE \(timeline)"
-        if let found = await answer(to: "START_REPLICATION \(rest)", by: deadline, time) { return found }
+        let rest = "PHYSICAL \(startLSN) TIMELINE \(timeline)"
+        if let found = await probe("START_REPLICATION \(rest)", by: deadline, time) { return found }
         guard let slot else { return nil }
-        return await answer(to: "START_REPLICATION SLOT \"\(slot)\" \(rest)", by: deadline, time)
+        return await probe("START_REPLICATION SLOT \"\(slot)\" \(rest)", by: deadline, time)
     }
 
-    private func answer(
-        to command: String, by deadline: Moment, _ time: any TimeSource
+    private func probe(
+        _ command: String, by deadline: Moment, _ time: any TimeSource
     ) async -> StreamObstacle? {
         var parameters = upstream
         parameters["replication"] = "1"
@@ -36,14 +36,14 @@ struct StreamTrial: Sendable {
         parameters["application_name"] = ConnectionPurpose.patroni.rawValue
         do throws(SQLError) {
             let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
-            try await connection.tryStream(command, for: Self.patience, by: deadline)
+            try await connection.probeStream(command, for: Self.timeout, by: deadline)
             return nil
         } catch {
             switch error {
             case .cancelled: return nil
             // SQLSTATE 58P01 is undefined_file. For this command, the missing file is always a WAL segment.
-            case .server(let complaint) where complaint.sqlState == "58P01": return .logRemoved(complaint.message)
-            case .server(let complaint): return .refused(complaint.message)
+            case .server(let response) where response.sqlState == "58P01": return .walRemoved(response.message)
+            case .server(let response): return .refused(response.message)
             case .cannotConnect(_, let message): return .refused(message)
             case .timedOut, .connectionLost: return .refused(error.description)
             }

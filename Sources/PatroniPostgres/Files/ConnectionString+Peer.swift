@@ -23,12 +23,12 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     /// Returns nil if the remote source is only a WAL archive.
     package init?(_ remote: RemoteSource) {
         guard remote.hasServer else { return nil }
-        host = remote.hosts.map(Self.list)
-        port = remote.ports.map(Self.list)
+        host = remote.hosts.map(Self.normalizedList)
+        port = remote.ports.map(Self.normalizedList)
     }
 
     /// Removes spaces and brackets from a comma-separated list, because libpq treats them as part of the name.
-    private static func list(_ text: String) -> String {
+    private static func normalizedList(_ text: String) -> String {
         text.split(separator: ",").map { item in
             let item = item.trimmed
             return item.hasPrefix("[") && item.hasSuffix("]") ? String(item.dropFirst().dropLast()) : item
@@ -37,7 +37,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// One address for each host.
-    var each: [ServerAddress] {
+    var individualAddresses: [ServerAddress] {
         guard let hosts = host?.split(separator: ",").map(String.init), hosts.count > 1 else { return [self] }
         let ports = (port ?? "5432").split(separator: ",").map(String.init)
         return hosts.enumerated().map { index, host in
@@ -47,7 +47,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
 
     /// Returns the same hosts with `first` moved to the front.
     package func beginning(with first: ServerAddress?) -> ServerAddress {
-        let each = each
+        let each = individualAddresses
         guard let first, each.count > 1, each[0] != first, each.contains(first) else { return self }
         let sorted = [first] + each.filter { $0 != first }
         var result = self
@@ -61,7 +61,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
 
 extension ConnectionString {
     /// The PostgreSQL version that introduced each keyword.
-    private static let since = [
+    private static let minimumVersions = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
     ]
@@ -90,7 +90,7 @@ extension ConnectionString {
     /// Returns the string for a server or tool of the given version. The password is omitted if a passfile is set.
     package func text(version: Int) -> String {
         var known = self
-        for (keyword, since) in Self.since where version < since { known[keyword] = nil }
+        for (keyword, since) in Self.minimumVersions where version < since { known[keyword] = nil }
         if known["passfile"] != nil { known["password"] = nil }
         return known.text
     }
@@ -120,19 +120,19 @@ extension ConnectionString {
             for pair in rest[rest.index(after: mark)...].split(separator: "&") {
                 let parts = pair.split(separator: "=", maxSplits: 1)
                 guard parts.count == 2 else { return nil }
-                result[decode(parts[0])] = decode(parts[1])
+                result[percentDecode(parts[0])] = percentDecode(parts[1])
             }
             rest = rest[..<mark]
         }
         if let slash = rest.firstIndex(of: "/") {
             let name = rest[rest.index(after: slash)...]
-            if !name.isEmpty { result["dbname"] = decode(name) }
+            if !name.isEmpty { result["dbname"] = percentDecode(name) }
             rest = rest[..<slash]
         }
         if let at = rest.lastIndex(of: "@") {
             let login = rest[..<at].split(separator: ":", maxSplits: 1)
-            if let user = login.first { result["user"] = decode(user) }
-            if login.count == 2 { result["password"] = decode(login[1]) }
+            if let user = login.first { result["user"] = percentDecode(user) }
+            if login.count == 2 { result["password"] = percentDecode(login[1]) }
             rest = rest[rest.index(after: at)...]
         }
         let addresses = rest.split(separator: ",").compactMap { Endpoint.split(String($0), defaultPort: 5432) }
@@ -143,7 +143,7 @@ extension ConnectionString {
         return result
     }
 
-    private static func decode(_ text: Substring) -> String {
+    private static func percentDecode(_ text: Substring) -> String {
         var bytes: [UInt8] = []
         var rest = text.utf8[...]
         while let byte = rest.popFirst() {

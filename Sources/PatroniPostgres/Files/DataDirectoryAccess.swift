@@ -4,23 +4,23 @@ import PatroniPlatform
 import SystemPackage
 
 /// A problem with the owner or mode of the data directory. The description includes advice.
-package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConvertible {
-    case notOurs(path: FilePath, owner: UInt32, us: UInt32)
-    case notChangeable(path: FilePath, mode: UInt32, FileError)
+package enum DataDirectoryAccessError: Error, Sendable, Hashable, CustomStringConvertible {
+    case wrongOwner(path: FilePath, owner: UInt32, us: UInt32)
+    case modeChangeFailed(path: FilePath, mode: UInt32, FileError)
     /// Setting the mode reported success but had no effect.
-    case ignored(path: FilePath, mode: UInt32)
+    case modeChangeIgnored(path: FilePath, mode: UInt32)
     case unreadable(FileError)
 
     package var description: String {
         switch self {
-        case .notOurs(let path, let owner, let us):
+        case .wrongOwner(let path, let owner, let us):
             "\(path) belongs to uid \(owner) and we are uid \(us): PostgreSQL only starts as the owner of its data "
                 + "directory. On a volume the mount point itself belongs to another user: let data_dir be a directory "
                 + "below it, which is ours because we make it; an existing one needs chown -R \(us) by its owner"
-        case .notChangeable(let path, let mode, let error):
+        case .modeChangeFailed(let path, let mode, let error):
             "\(path) has mode \(FileOwnership.text(mode: mode)), PostgreSQL wants 0700 or 0750, and: \(error). "
                 + "Is the volume mounted read-only?"
-        case .ignored(let path, let mode):
+        case .modeChangeIgnored(let path, let mode):
             "\(path) keeps mode \(FileOwnership.text(mode: mode)) whatever it is set to, PostgreSQL wants 0700 or 0750: "
                 + "this file system keeps no permissions (CIFS, Azure Files, some FUSE mounts). Mount it with "
                 + "dir_mode=0700,file_mode=0600 and our uid, or use a block volume"
@@ -53,19 +53,19 @@ package enum DataDirectoryAccess {
     /// `user` is the uid that runs PostgreSQL. For root nothing is checked, because root runs PostgreSQL as a different
     /// user.
     package static func correct(
-        _ path: FilePath, user: UInt32 = Machine.userID
-    ) throws(DataDirectoryObstacle) -> Correction? {
+        _ path: FilePath, user: UInt32 = SystemInfo.userID
+    ) throws(DataDirectoryAccessError) -> Correction? {
         guard user != 0, let found = try ownership(path) else { return nil }
-        guard found.user == user else { throw .notOurs(path: path, owner: found.user, us: user) }
+        guard found.user == user else { throw .wrongOwner(path: path, owner: found.user, us: user) }
         if isAccepted(found.mode) { return nil }
         // The intended group permissions cannot be recovered, so initdb's default mode is used.
         do throws(FileError) { try FileOwnership.setMode(0o700, of: path) } catch {
-            throw .notChangeable(path: path, mode: found.mode, error)
+            throw .modeChangeFailed(path: path, mode: found.mode, error)
         }
-        guard let now = try ownership(path), isAccepted(now.mode) else {
-            throw .ignored(path: path, mode: found.mode)
+        guard let updated = try ownership(path), isAccepted(updated.mode) else {
+            throw .modeChangeIgnored(path: path, mode: found.mode)
         }
-        return Correction(path: path, from: found.mode, to: now.mode)
+        return Correction(path: path, from: found.mode, to: updated.mode)
     }
 
     /// Sets the agent's own files to the mode that matches the directory. Earlier releases always used 0600. This call
@@ -78,7 +78,7 @@ package enum DataDirectoryAccess {
 
     private static let agentFiles: Set = ["patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.seal"]
 
-    private static func ownership(_ path: FilePath) throws(DataDirectoryObstacle) -> FileOwnership? {
+    private static func ownership(_ path: FilePath) throws(DataDirectoryAccessError) -> FileOwnership? {
         do throws(FileError) { return try FileOwnership.of(path) } catch { throw .unreadable(error) }
     }
 }

@@ -22,8 +22,8 @@ struct DataDirectoryPreparer {
     /// files (TOOL-065).
     func correctPermissions() async throws(JobFailure) {
         let directory = instance.settings.dataDirectory
-        do throws(DataDirectoryObstacle) {
-            let correction = try await offPool { () throws(DataDirectoryObstacle) -> DataDirectoryAccess.Correction? in
+        do throws(DataDirectoryAccessError) {
+            let correction = try await offPool { () throws(DataDirectoryAccessError) -> DataDirectoryAccess.Correction? in
                 defer { DataDirectoryAccess.correctAgentFiles(in: directory) }
                 return try DataDirectoryAccess.correct(directory)
             }

@@ -44,7 +44,7 @@ package struct DebianCluster: Sendable, Equatable {
     }
 
     private static func resolved(_ path: FilePath) -> FilePath {
-        FileReading.placeOf(path).lexicallyNormalized()
+        FileReading.resolvedPath(path).lexicallyNormalized()
     }
 
     private static func registered(in root: FilePath) -> [(version: String, name: String)] {

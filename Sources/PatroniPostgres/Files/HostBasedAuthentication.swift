@@ -12,19 +12,19 @@ enum HostBasedAuthentication {
 
     /// Returns rules that let the superuser and the replication user connect from this host without a password. They
     /// apply during a custom bootstrap, when the restored cluster's passwords are unknown (HA-061).
-    static func trust(_ settings: PostgresSettings) -> String {
-        let superuser = settings.superuser.username.isEmpty ? "all" : role(settings.superuser.username)
+    static func trustRules(_ settings: PostgresSettings) -> String {
+        let superuser = settings.superuser.username.isEmpty ? "all" : quotedRole(settings.superuser.username)
         return ConfigurationText.header
             + [("local", ""), ("host", "samehost")].map { kind, address in
-                "\(kind)\treplication\t\(role(settings.replication.username))\t\(address)\ttrust\n"
+                "\(kind)\treplication\t\(quotedRole(settings.replication.username))\t\(address)\ttrust\n"
                     + "\(kind)\tall\t\(superuser)\t\(address)\ttrust\n"
             }.joined()
     }
 
     /// Quotes a role name if necessary. An unquoted name could be read as a keyword, list, group, file or regular
     /// expression. The format cannot escape a line break, so a name that contains one matches no role.
-    private static func role(_ name: String) -> String {
-        name != "all" && SQLQuoting.name(name) == name ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
+    private static func quotedRole(_ name: String) -> String {
+        name != "all" && SQLQuoting.identifierIfNeeded(name) == name ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
     }
 }
 

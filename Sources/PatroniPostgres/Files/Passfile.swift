@@ -24,7 +24,7 @@ enum Passfile {
     }
 
     /// Returns whether `text` contains exactly the lines for `connection`, in any order (HA-254).
-    static func holds(_ text: String, _ connection: ConnectionString) -> Bool {
+    static func matches(_ text: String, _ connection: ConnectionString) -> Bool {
         lines(text) == lines(Self.text(for: connection))
     }
 

@@ -36,27 +36,27 @@ struct RunningRecovery: Sendable, Equatable {
 
 extension RecoveryConfiguration {
     /// The settings that are compared. The other recovery settings matter only at the end of recovery.
-    static let compared = ParameterRule.recoverySettings.map(\.name).filter {
+    static let comparedSettings = ParameterRule.recoverySettings.map(\.name).filter {
         $0 != "recovery_target_inclusive" && $0 != "recovery_target_action"
     }
 
     /// Settings that may be defined in another file. They are left unchanged unless the agent's configuration sets them
     /// (HA-257).
-    private static let mayStandElsewhere: Set<String> = [
+    private static let externallyConfigurableSettings: Set<String> = [
         "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "recovery_min_apply_delay",
         "restore_command",
     ]
 
     /// Compares the running settings with the desired ones. `isFirstCheck` is true if the agent has just found the
     /// server running, which forces one rewrite of the configuration (HA-260).
-    static func change(
-        to wanted: RecoverySettings, from running: RunningRecovery, _ server: LocalServer, isFirstLook: Bool
+    static func requiredChange(
+        to desired: RecoverySettings, from running: RunningRecovery, _ server: LocalServer, isFirstCheck: Bool
     ) -> RecoveryChange {
         guard running.hasStandbySignal else { return .restart(because: ["standby.signal is missing"]) }
-        var reload: [String] = isFirstLook ? ["this server was found running"] : []
+        var reload: [String] = isFirstCheck ? ["this server was found running"] : []
         var restart: [String] = []
-        for row in running.parameters where compared.contains(row.name.lowercased()) {
-            guard !isForeign(row, wanted, server), let difference = difference(row, wanted, running, server) else {
+        for row in running.parameters where comparedSettings.contains(row.name.lowercased()) {
+            guard !isConfiguredExternally(row, desired, server), let difference = difference(row, desired, running, server) else {
                 continue
             }
             if row.needsRestart { restart.append(difference) } else { reload.append(difference) }
@@ -65,36 +65,36 @@ extension RecoveryConfiguration {
         return reload.isEmpty ? .none : .reload(because: reload)
     }
 
-    private static func isForeign(_ row: RunningParameter, _ wanted: RecoverySettings, _ server: LocalServer) -> Bool {
-        guard mayStandElsewhere.contains(row.name), wanted.parameters[row.name] == nil else { return false }
+    private static func isConfiguredExternally(_ row: RunningParameter, _ desired: RecoverySettings, _ server: LocalServer) -> Bool {
+        guard externallyConfigurableSettings.contains(row.name), desired.parameters[row.name] == nil else { return false }
         return row.sourceFile != server.files.configuration.string
             && row.sourceFile != server.files.automaticConfiguration.string
     }
 
     private static func difference(
-        _ row: RunningParameter, _ wanted: RecoverySettings, _ running: RunningRecovery, _ server: LocalServer
+        _ row: RunningParameter, _ desired: RecoverySettings, _ running: RunningRecovery, _ server: LocalServer
     ) -> String? {
         switch row.name {
-        case "primary_conninfo": return conninfoDifference(row.setting, wanted.upstream, running, server)
+        case "primary_conninfo": return conninfoDifference(row.setting, desired.upstream, running, server)
         case "primary_slot_name":
-            guard wanted.upstream != nil else { return nil }
+            guard desired.upstream != nil else { return nil }
             let current = running.receiver.map { $0.slotName ?? "" } ?? row.setting
-            let slot = wanted.parameters[row.name] ?? ""
+            let slot = desired.parameters[row.name] ?? ""
             return current == slot ? nil : "primary_slot_name: '\(current)' instead of '\(slot)'"
         case "recovery_min_apply_delay":
-            let delay = wanted.parameters[row.name] ?? "0"
+            let delay = desired.parameters[row.name] ?? "0"
             return ParameterText.areEqual(row.setting, delay, type: "integer", unit: "ms")
                 ? nil : "\(row.name): '\(row.setting)' instead of '\(delay)'"
         default:
-            let value = wanted.parameters[row.name] ?? ""
+            let value = desired.parameters[row.name] ?? ""
             return row.setting == value ? nil : "\(row.name): '\(row.setting)' instead of '\(value)'"
         }
     }
 
     private static func conninfoDifference(
-        _ setting: String, _ wanted: ConnectionString?, _ running: RunningRecovery, _ server: LocalServer
+        _ setting: String, _ desired: ConnectionString?, _ running: RunningRecovery, _ server: LocalServer
     ) -> String? {
-        guard let wanted else {
+        guard let desired else {
             return setting.isEmpty ? nil : "primary_conninfo: set, but there is no upstream to follow"
         }
         if setting.isEmpty { return "primary_conninfo: empty" }
@@ -105,20 +105,20 @@ extension RecoveryConfiguration {
             // The WAL receiver masks its passwords and always reports `replication` as its database.
             for keyword in ["dbname", "password", "sslpassword"] { current[keyword] = written[keyword] }
         }
-        if current["passfile"] != nil, current["password"] == nil, let password = wanted["password"] {
-            guard let passfile = running.passfile, Passfile.holds(passfile, wanted) else {
+        if current["passfile"] != nil, current["password"] == nil, let password = desired["password"] {
+            guard let passfile = running.passfile, Passfile.matches(passfile, desired) else {
                 return "primary_conninfo: the passfile holds other passwords"
             }
             current["password"] = password
         }
-        for (keyword, value) in wanted.parameters.sorted(by: { $0.key < $1.key }) {
+        for (keyword, value) in desired.parameters.sorted(by: { $0.key < $1.key }) {
             // Servers before version 17 ignore `dbname` in `primary_conninfo` (HA-258).
             if keyword == "dbname", server.version < 170_000 { continue }
-            let now = current[keyword] ?? defaults[keyword]
-            if now != value {
+            let actual = current[keyword] ?? defaults[keyword]
+            if actual != value {
                 return keyword.hasSuffix("password")
                     ? "primary_conninfo: another \(keyword)"
-                    : "primary_conninfo: \(keyword)=\(now ?? "") instead of \(value)"
+                    : "primary_conninfo: \(keyword)=\(actual ?? "") instead of \(value)"
             }
         }
         return nil

@@ -108,7 +108,7 @@ enum RecoveryConfiguration {
     /// Returns the recovery settings from the section of a custom bootstrap method (HA-060).
     static func custom(_ section: JSONObject) -> RecoverySettings {
         var parameters = Parameters(section)
-        let isStandby = parameters["standby_mode"].flatMap(ParameterText.truth) ?? false
+        let isStandby = parameters["standby_mode"].flatMap(ParameterText.boolean) ?? false
         parameters["standby_mode"] = nil
         let upstream = parameters["primary_conninfo"].flatMap(ConnectionString.init(parsing:))
         parameters["primary_conninfo"] = nil
@@ -119,7 +119,7 @@ enum RecoveryConfiguration {
     static func text(_ recovery: RecoverySettings, _ server: LocalServer) -> (text: String, warnings: [String]) {
         var parameters = recovery.parameters
         // `pause_at_recovery_target` is the name that older versions used for `recovery_target_action` (HA-262).
-        if let pause = parameters["pause_at_recovery_target"].flatMap(ParameterText.truth),
+        if let pause = parameters["pause_at_recovery_target"].flatMap(ParameterText.boolean),
             parameters["recovery_target_action"] == nil
         {
             parameters["recovery_target_action"] = pause ? "pause" : "promote"

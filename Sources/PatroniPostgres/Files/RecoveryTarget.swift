@@ -33,7 +33,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         let isRecovery = FileReading.exists(files.recoverySignal)
         guard isRecovery || isStandby && FileReading.exists(files.data.appending("backup_label")) else { return nil }
         let texts = [files.configuration, files.automaticConfiguration].compactMap {
-            try? FileReading.text($0, limit: ServerFileWriter.limit)
+            try? FileReading.text($0, limit: ServerFileWriter.maximumFileSize)
         }
         guard let target = RecoveryTarget(configuration: texts.joined(separator: "\n")) else { return nil }
         return target.hasStopPoint || !isStandby ? target : nil

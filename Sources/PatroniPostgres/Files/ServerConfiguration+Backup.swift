@@ -6,7 +6,7 @@ import PatroniPlatform
 import SystemPackage
 
 extension ServerConfiguration {
-    private func saved(_ parameters: Parameters) -> [FilePath] {
+    private func backedUpFiles(_ parameters: Parameters) -> [FilePath] {
         let files = server.files
         func isOwn(_ parameter: String, _ path: FilePath) -> Bool {
             (parameters[parameter] ?? path.string) == path.string
@@ -21,8 +21,8 @@ extension ServerConfiguration {
     /// Saves backup copies of the files after a successful start.
     func saveBackups(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
-        let saved = saved(parameters)
-        let trust = HostBasedAuthentication.trust(server.settings)
+        let saved = backedUpFiles(parameters)
+        let trust = HostBasedAuthentication.trustRules(server.settings)
         try await offPool { () throws(FileError) in
             let writer = ServerFileWriter(files: files)
             for path in saved where FileReading.exists(path) {
@@ -38,7 +38,7 @@ extension ServerConfiguration {
     /// empty.
     func restoreFromBackups(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
-        let saved = saved(parameters)
+        let saved = backedUpFiles(parameters)
         try await offPool { () throws(FileError) in
             let writer = ServerFileWriter(files: files)
             try writer.createConfigurationDirectory()
@@ -54,14 +54,14 @@ extension ServerConfiguration {
 
     /// Appends `bootstrap.pg_hba` to the file that initdb wrote, unless the configuration lists its own rules or names
     /// a different file (CFG-131).
-    func appendAccess(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
+    func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hostBasedAuthentication
         let isConfigured =
             server.settings.hba?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
         if lines.isEmpty || isConfigured { return }
         let files = server.files
         _ = try await offPool { () throws(FileError) -> Bool in
-            let text = try FileReading.text(path, limit: ServerFileWriter.limit)
+            let text = try FileReading.text(path, limit: ServerFileWriter.maximumFileSize)
             let added = "\n" + lines.joined(separator: "\n") + "\n"
             return try ServerFileWriter(files: files).write(path, text + added)
         }

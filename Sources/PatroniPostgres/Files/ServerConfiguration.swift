@@ -5,7 +5,7 @@ import PatroniPlatform
 import SystemPackage
 
 /// The desired contents of the server's configuration files.
-package struct WantedConfiguration: Sendable, Hashable {
+package struct DesiredConfiguration: Sendable, Hashable {
     /// The source of the client authentication rules.
     enum Access: Sendable, Hashable {
         /// The configured rules apply. Files for which no rules are configured are left unchanged.
@@ -61,7 +61,7 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Renders postgresql.conf, with warnings about values that were omitted or corrected (CFG-255, CFG-265).
-    package func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
+    package func text(_ wanted: DesiredConfiguration) -> (text: String, warnings: [String]) {
         var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
         if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
         let include = server.settings.customConfigurationFile?.string ?? files.baseConfiguration.fileName
@@ -93,49 +93,49 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Updates all files to match `wanted` and returns which ones changed. Files that already match are not rewritten.
-    func apply(_ wanted: WantedConfiguration) async throws(FileError) -> ConfigurationChange {
+    func apply(_ wanted: DesiredConfiguration) async throws(FileError) -> ConfigurationChange {
         try await changeOffPool(files.configuration) { () throws(FileError) -> ConfigurationChange in
             try applyBlocking(wanted)
         }
     }
 
-    private func applyBlocking(_ wanted: WantedConfiguration) throws(FileError) -> ConfigurationChange {
+    private func applyBlocking(_ wanted: DesiredConfiguration) throws(FileError) -> ConfigurationChange {
         var change = ConfigurationChange()
-        func note(_ file: ConfigurationFile, _ isWritten: Bool) {
+        func record(_ file: ConfigurationFile, _ isWritten: Bool) {
             if isWritten { change.files.insert(file) }
         }
         try writer.createConfigurationDirectory()
-        if server.settings.customConfigurationFile == nil { try writer.provideBase() }
+        if server.settings.customConfigurationFile == nil { try writer.ensureBaseConfiguration() }
         var effective = server
         if let upstream = wanted.recovery?.upstream, upstream["password"] != nil {
             let passfile = try Passfile.write(upstream, for: server)
-            note(.passfile, passfile.isChanged)
+            record(.passfile, passfile.isChanged)
             effective.settings.passfile = passfile.path
             if let warning = passfile.warning { change.warnings.append(warning) }
         }
         let (text, warnings) = ServerConfiguration(effective, knownSettings: knownSettings).text(wanted)
         change.warnings += warnings
-        note(.configuration, try writer.write(files.configuration, text))
+        record(.configuration, try writer.write(files.configuration, text))
         if !wanted.keepsExistingRecovery {
-            let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.limit)
+            let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.maximumFileSize)
             if let target = automatic.flatMap(RecoveryTarget.init(configuration:)) {
                 change.warnings.append("removing \(target) from \"\(files.automaticConfiguration)\"")
             }
-            note(.automaticConfiguration, try writer.stripAutomaticConfiguration())
-            note(.signal, try writeSignals(wanted.recovery?.signal))
+            record(.automaticConfiguration, try writer.stripAutomaticConfiguration())
+            record(.signal, try writeSignals(wanted.recovery?.signal))
         }
-        let access = accessTexts(wanted)
+        let access = authenticationFileContents(wanted)
         if let text = access.hostBased {
-            note(.hostBasedAuthentication, try writer.write(files.hostBasedAuthentication, text))
+            record(.hostBasedAuthentication, try writer.write(files.hostBasedAuthentication, text))
         }
-        if let text = access.identityMap { note(.identityMap, try writer.write(files.identityMap, text)) }
+        if let text = access.identityMap { record(.identityMap, try writer.write(files.identityMap, text)) }
         return change
     }
 
     /// Returns the contents of pg_hba.conf and pg_ident.conf, or nil for a file that is left unchanged (CFG-101,
     /// CFG-103, CFG-534).
-    func accessTexts(_ wanted: WantedConfiguration) -> (hostBased: String?, identityMap: String?) {
-        if wanted.access == .trust { return (HostBasedAuthentication.trust(server.settings), nil) }
+    func authenticationFileContents(_ wanted: DesiredConfiguration) -> (hostBased: String?, identityMap: String?) {
+        if wanted.access == .trust { return (HostBasedAuthentication.trustRules(server.settings), nil) }
         func text(_ lines: [String]?, _ parameter: String, _ ownPath: FilePath) -> String? {
             guard let lines, !lines.isEmpty, (wanted.parameters[parameter] ?? ownPath.string) == ownPath.string else {
                 return nil
@@ -150,8 +150,8 @@ package struct ServerConfiguration: Sendable {
 
     /// Writes only the client authentication files, and returns whether the server must be reloaded. This is used if
     /// the server rejects the agent's login, so that other settings cannot be compared.
-    func applyAccess(_ parameters: Parameters) async throws(FileError) -> Bool {
-        let access = accessTexts(WantedConfiguration(parameters: parameters))
+    func applyAuthenticationFiles(_ parameters: Parameters) async throws(FileError) -> Bool {
+        let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
         return try await changeOffPool(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
             var isWritten = false
             if let text = access.hostBased, try writer.write(files.hostBasedAuthentication, text) { isWritten = true }
@@ -187,7 +187,7 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Removes the signal files, so that the next start does not enter recovery (HA-060, HA-077).
-    func removeRecovery() async throws(FileError) {
+    func removeSignalFiles() async throws(FileError) {
         _ = try await offPool { () throws(FileError) -> Bool in try writeSignals(nil) }
     }
 

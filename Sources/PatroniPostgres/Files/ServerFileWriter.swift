@@ -19,52 +19,52 @@ package struct ServerFileWriter: Sendable {
         // Symbolic links are followed, because Debian links configuration files to other locations.
         let path = FileReading.realPath(path) ?? path
         let wanted = mode ?? self.mode(of: path)
-        if let current = try? FileReading.bytes(path, limit: Self.limit), current.elementsEqual(text.utf8) {
+        if let current = try? FileReading.bytes(path, limit: Self.maximumFileSize), current.elementsEqual(text.utf8) {
             if Self.permissions(path) == wanted { return false }
         }
         try AtomicFile.write(path, text, mode: wanted)
-        giveToOwner(path)
+        inheritOwner(path)
         return true
     }
 
     func create(_ path: FilePath) throws(FileError) -> Bool {
         if FileReading.exists(path) { return false }
         try AtomicFile.write(path, "", mode: mode(of: path))
-        giveToOwner(path)
+        inheritOwner(path)
         return true
     }
 
     func remove(_ path: FilePath) throws(FileError) -> Bool {
-        guard FileReading.exists(path) || FileReading.link(path) != nil else { return false }
+        guard FileReading.exists(path) || FileReading.linkTarget(path) != nil else { return false }
         try DurableFile.remove(path)
         return true
     }
 
     func copy(_ path: FilePath, to target: FilePath) throws(FileError) {
-        let bytes = try FileReading.bytes(path, limit: Self.limit)
+        let bytes = try FileReading.bytes(path, limit: Self.maximumFileSize)
         let target = FileReading.realPath(target) ?? target
-        if let current = try? FileReading.bytes(target, limit: Self.limit), current == bytes { return }
+        if let current = try? FileReading.bytes(target, limit: Self.maximumFileSize), current == bytes { return }
         try AtomicFile.write(target, bytes, mode: mode(of: target))
-        giveToOwner(target)
+        inheritOwner(target)
     }
 
     /// Creates `config_dir` if it does not exist, with the same owner as the data directory.
     func createConfigurationDirectory() throws(FileError) {
         if FileReading.exists(files.configurationDirectory) { return }
         try FileTree.create(files.configurationDirectory)
-        give(files.configurationDirectory, toOwnerOf: files.data)
+        setOwner(of: files.configurationDirectory, toOwnerOf: files.data)
     }
 
     /// Creates the base configuration file if it is missing. The agent's file includes it for the operator's own
     /// settings, and it starts as the file that initdb wrote.
-    func provideBase() throws(FileError) {
+    func ensureBaseConfiguration() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
             [files.configuration] + files.sources(of: files.baseConfiguration) + files.sources(of: files.configuration)
         for path in all where FileReading.exists(path) {
             // A file that includes the base configuration cannot serve as the base configuration.
-            if try FileReading.text(path, limit: Self.limit).contains(include) { continue }
+            if try FileReading.text(path, limit: Self.maximumFileSize).contains(include) { continue }
             if path != files.configuration { return try copy(path, to: files.baseConfiguration) }
             return try DurableFile.move(path, to: files.baseConfiguration)
         }
@@ -73,10 +73,10 @@ package struct ServerFileWriter: Sendable {
 
     /// If the agent runs as root, gives the file the owner of its directory, because the server runs as a different
     /// user.
-    private func giveToOwner(_ path: FilePath) { give(path, toOwnerOf: path.parent) }
+    private func inheritOwner(_ path: FilePath) { setOwner(of: path, toOwnerOf: path.parent) }
 
-    private func give(_ path: FilePath, toOwnerOf other: FilePath) {
-        guard Machine.isSuperuser, let owner = try? FileOwnership.of(other) else { return }
+    private func setOwner(of path: FilePath, toOwnerOf other: FilePath) {
+        guard SystemInfo.isSuperuser, let owner = try? FileOwnership.of(other) else { return }
         _ = chown(path.string, owner.user, owner.group)
     }
 
@@ -98,12 +98,12 @@ package struct ServerFileWriter: Sendable {
     }()
 
     /// The maximum size in bytes of a configuration file that is read.
-    package static let limit = 16 << 20
+    package static let maximumFileSize = 16 << 20
 
     /// Removes recovery settings from postgresql.auto.conf, where they would override the agent's (CFG-261).
     func stripAutomaticConfiguration() throws(FileError) -> Bool {
         let path = files.automaticConfiguration
-        guard let text = try? FileReading.text(path, limit: Self.limit) else { return false }
+        guard let text = try? FileReading.text(path, limit: Self.maximumFileSize) else { return false }
         let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
         let kept = lines.filter { line in
             ConfigurationLine(line).map { !ParameterRules.isRecovery($0.name) } ?? true

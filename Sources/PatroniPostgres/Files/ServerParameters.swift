@@ -7,14 +7,14 @@ import SystemPackage
 
 package enum ServerParameters {
     /// The parameters that are passed on the postmaster's command line, in Patroni's order (CFG-234 to CFG-248).
-    static let onCommandLine = [
+    static let commandLineNames = [
         "listen_addresses", "port", "cluster_name", "wal_level", "hot_standby", "max_connections", "max_wal_senders",
         "max_prepared_transactions", "max_locks_per_transaction", "track_commit_timestamp", "max_replication_slots",
         "max_worker_processes", "wal_log_hints",
     ]
 
     /// Returns all desired parameters for `server`. They have not yet been validated against the rules for its version.
-    package static func wanted(_ server: LocalServer, synchronous: SynchronousStandbyNames = .configured) -> Parameters
+    package static func desired(_ server: LocalServer, synchronous: SynchronousStandbyNames = .configured) -> Parameters
     {
         let settings = server.settings
         var result = Parameters(settings.parameters).merging(Parameters(settings.controlledParameters))
@@ -27,11 +27,11 @@ package enum ServerParameters {
         }
         if case .managed(let names) = synchronous { result["synchronous_standby_names"] = names }
         if settings.citus != nil {
-            result = result.suitingCitus(
+            result = result.adjustedForCitus(
                 localHost: settings.localAddress(usesUnixSocket: settings.usesUnixSocket)["host"])
         }
         if result["wal_level"] == "hot_standby" { result["wal_level"] = "replica" }
-        keepWAL(&result)
+        convertWALKeepSegments(&result)
         for name in ["hba_file", "ident_file"] {
             if let path = result[name], FilePath(path).isRelative {
                 result[name] = server.files.configurationDirectory.appending(path).string
@@ -41,7 +41,7 @@ package enum ServerParameters {
     }
 
     /// Converts `wal_keep_segments` (before PostgreSQL 13) to `wal_keep_size`, assuming 16 MB segments (CFG-242).
-    private static func keepWAL(_ parameters: inout Parameters) {
+    private static func convertWALKeepSegments(_ parameters: inout Parameters) {
         let segments = parameters["wal_keep_segments"].flatMap { ParameterNumber.integer($0, unit: nil) } ?? 8
         parameters["wal_keep_segments"] = nil
         if parameters["wal_keep_size"] == nil { parameters["wal_keep_size"] = "\(segments * 16)MB" }
@@ -63,11 +63,11 @@ package enum ServerParameters {
 
     /// Returns the command-line parameters as name-value pairs for ``PostmasterLaunch``.
     package static func options(_ parameters: Parameters) -> [(name: String, value: String)] {
-        onCommandLine.compactMap { name in parameters[name].map { (name, $0) } }
+        commandLineNames.compactMap { name in parameters[name].map { (name, $0) } }
     }
 
     /// Maps parameter names to their labels in the output of pg_controldata.
-    private static let recorded = [
+    private static let controlDataLabels = [
         ("max_connections", "max_connections setting"),
         ("max_prepared_transactions", "max_prepared_xacts setting"),
         ("max_locks_per_transaction", "max_locks_per_xact setting"),
@@ -76,7 +76,7 @@ package enum ServerParameters {
     ]
 
     /// The parameters that must be at least as high on a replica as on the primary that wrote its WAL.
-    static var neededByWAL: [String] { recorded.map(\.0) }
+    static var hotStandbyLimits: [String] { controlDataLabels.map(\.0) }
 
     /// Raises parameters to the values that the primary used, because a replica with lower values shuts down
     /// immediately (CFG-250). `controlData` is the output of pg_controldata, keyed by label.
@@ -85,7 +85,7 @@ package enum ServerParameters {
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {
         var result = parameters
         var pending = PendingRestart()
-        for (name, label) in recorded {
+        for (name, label) in controlDataLabels {
             guard let wanted = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }),
                 let needed = controlData[label].flatMap({ Int64($0.trimmed) }), needed > wanted
             else { continue }

@@ -33,13 +33,13 @@ struct ReplicationManager {
     /// Recovery settings that this agent wrote and reloaded are assumed to be in effect. Only an adopted server is queried (HA-254,
     /// HA-260).
     func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
-        guard let server = try? await instance.server() else { return .asWanted }
+        guard let server = try? await instance.server() else { return .upToDate }
         let desired = writer.recoverySettings(for: upstream, server)
         if let recovery = writer.recovery {
             // Before PostgreSQL 14, a change of restore_command requires a restart (HA-256).
             let isNewArchive = recovery.parameters["restore_command"] != desired.parameters["restore_command"]
             return recovery == desired
-                ? .asWanted : isNewArchive && server.version < 140_000 ? .needsRestart : .needsReload
+                ? .upToDate : isNewArchive && server.version < 140_000 ? .needsRestart : .needsReload
         }
         let running: RunningRecovery
         do throws(SQLError) {
@@ -49,14 +49,14 @@ struct ReplicationManager {
             // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
             if LoginRefusal(error) != nil { return .needsReload }
             log.warning("the recovery settings could not be read: \(error)")
-            return .asWanted
+            return .upToDate
         }
-        let change = RecoveryConfiguration.change(to: desired, from: running, server, isFirstLook: writer.isAdopted)
+        let change = RecoveryConfiguration.requiredChange(to: desired, from: running, server, isFirstCheck: writer.isAdopted)
         for reason in change.reasons { log.info("recovery settings: \(reason)") }
         switch change {
         case .none:
             writer.recordRunningRecovery(desired)
-            return .asWanted
+            return .upToDate
         case .reload: return .needsReload
         case .restart: return .needsRestart
         }
@@ -75,7 +75,7 @@ struct ReplicationManager {
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
-            let rows = try await RunningSettings.read(ServerParameters.neededByWAL, connection, by: deadline)
+            let rows = try await RunningSettings.read(ServerParameters.hotStandbyLimits, connection, by: deadline)
             let running = Parameters(rows.map { ($0.name, $0.setting) })
             guard ServerParameters.raisedForStandby(running, controlData: lines).parameters != running else { return }
             log.info("Resuming paused WAL replay for PostgreSQL 14+")
@@ -85,7 +85,7 @@ struct ReplicationManager {
 
     // MARK: the WAL receiver
 
-    func wakeReceiver() async { try? tracker.postmaster?.nudge() }
+    func wakeReceiver() async { try? tracker.postmaster?.wakeStartupProcess() }
 
     /// The receiver flushes the WAL that it has received before it exits. It is signalled directly, because it might be blocked on
     /// a dead connection. The startup process is signalled repeatedly, because it can overlook the new settings.
@@ -93,8 +93,8 @@ struct ReplicationManager {
         try await follow(.nobody, restart: false)
         while time.now < deadline {
             guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
-            if await postmaster.endReceivers() == 0 { return }
-            try? postmaster.nudge()
+            if await postmaster.terminateReceivers() == 0 { return }
+            try? postmaster.wakeStartupProcess()
             await time.sleep(until: time.now + .milliseconds(10))
         }
         throw JobFailure("it goes on")
@@ -103,15 +103,15 @@ struct ReplicationManager {
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
         if await preferRespondingHost(of: upstream, by: deadline) { return nil }
         guard let server = try? await instance.server(),
-            let running = try? await connections.status.running(by: deadline), let standby = running.standby,
+            let running = try? await connections.status.queryRunningServer(by: deadline), let standby = running.standby,
             let timeline = running.timeline, let size = await connections.walSegmentSize(by: deadline)
         else { return nil }
         let recovery = writer.recoverySettings(for: upstream, server)
         guard let connection = recovery.upstream else { return nil }
         let position = standby.position.rawValue
-        return await StreamTrial(
+        return await StreamProbe(
             upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
-            position: LSN(position - position % size)
+            startLSN: LSN(position - position % size)
         ).obstacle(by: deadline, time: time)
     }
 
@@ -122,7 +122,7 @@ struct ReplicationManager {
             let connection = try? await SQLConnection.open(
                 instance.settings.replicationConnection(to: address), by: deadline, time: time)
         else { return false }
-        let host = await connection.place
+        let host = await connection.serverAddress
         await connection.close()
         guard let host, address.beginning(with: host) != address.beginning(with: writer.preferredHost) else {
             return false

@@ -17,34 +17,34 @@ final class FencerGuard: Sendable {
     private struct State {
         var fencer: Fencer?
         /// The reason why the fencer could not be started.
-        var problem: String?
+        var startError: String?
         /// The postmaster that the fencer kills when the lease expires.
         var server: ProcessHandle?
         /// The reason why it is unknown whether a postmaster exists. Such a postmaster cannot be fenced.
-        var doubt: String?
+        var postmasterLookupError: String?
         /// The most recent warning, so that it is logged only once.
-        var complaint: String?
+        var lastWarning: String?
         /// A fencing event from a previous fencer that the HA loop has not read yet.
-        var news: Fencer.Strike?
+        var unreportedEvent: Fencer.KillRecord?
         /// Whether a fencer must be running.
-        var isWanted = true
+        var isEnabled = true
         /// The most recent write limit, or nil until the agent has set one.
         var limit: LeaderLease.Limit?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
-        var isUnproven: Bool { server?.hasExited == false && fencer?.hasEnded == false && fencer?.seesServer == nil }
+        var isAwaitingConfirmation: Bool { server?.hasExited == false && fencer?.hasExited == false && fencer?.seesServer == nil }
 
         /// Whether a postmaster that the fencer cannot kill is running or might be running.
-        var isBlind: Bool { doubt != nil || fencer?.seesServer == false && server?.hasExited == false }
+        var isServerUnfenceable: Bool { postmasterLookupError != nil || fencer?.seesServer == false && server?.hasExited == false }
 
         /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
         /// absent.
-        var gap: String? {
-            if let problem { return "no fencer: \(problem)" }
-            if fencer?.hasEnded == true { return "the fencer is gone" }
-            if let doubt { return "no fencer: \(doubt)" }
-            guard isBlind, let server else { return nil }
-            return "no fencer: \(Fencer.obstacle(to: server) ?? "it can't see PostgreSQL (pid \(server.pid))")"
+        var unavailabilityReason: String? {
+            if let startError { return "no fencer: \(startError)" }
+            if fencer?.hasExited == true { return "the fencer is gone" }
+            if let postmasterLookupError { return "no fencer: \(postmasterLookupError)" }
+            guard isServerUnfenceable, let server else { return nil }
+            return "no fencer: \(Fencer.accessProblem(for: server) ?? "it can't see PostgreSQL (pid \(server.pid))")"
         }
     }
 
@@ -64,11 +64,11 @@ final class FencerGuard: Sendable {
         state.withLock { state in
             switch search {
             case .found(let postmaster): state.server = postmaster.process
-            case .unclear(let why): state.doubt = why
+            case .inconclusive(let reason): state.postmasterLookupError = reason
             case .stopped: break
             }
-            state.isWanted = !isOff || FileReading.exists(PromotionMarker.path(in: dataDirectory))
-            if state.isWanted { start(&state) }
+            state.isEnabled = !isOff || FileReading.exists(PromotionMarker.path(in: dataDirectory))
+            if state.isEnabled { start(&state) }
         }
     }
 
@@ -76,14 +76,14 @@ final class FencerGuard: Sendable {
     func setPromotionPending(_ isPending: Bool) {
         guard isOff else { return }
         state.withLock { state in
-            guard state.isWanted != isPending else { return }
-            state.isWanted = isPending
+            guard state.isEnabled != isPending else { return }
+            state.isEnabled = isPending
             if isPending {
                 start(&state)
-                if let limit = state.limit { state.fencer?.limit(to: limit.end.map { $0 - Fencing.margin }) }
+                if let limit = state.limit { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.margin }) }
             } else {
-                state.news = state.fencer?.strike ?? state.news
-                state.fencer.take()?.end()
+                state.unreportedEvent = state.fencer?.lastKill ?? state.unreportedEvent
+                state.fencer.take()?.terminate()
             }
         }
     }
@@ -91,25 +91,25 @@ final class FencerGuard: Sendable {
     func allowWrites(until end: Moment?) {
         state.withLock { state in
             state.limit = end.map(LeaderLease.Limit.until) ?? .unlimited
-            guard state.isWanted else { return }
-            if state.fencer?.hasEnded != false, end != nil { start(&state) }
-            state.fencer?.limit(to: end.map { $0 - Fencing.margin })
-            complain(&state)
+            guard state.isEnabled else { return }
+            if state.fencer?.hasExited != false, end != nil { start(&state) }
+            state.fencer?.setDeadline(end.map { $0 - Fencing.margin })
+            warnIfUnfenceable(&state)
         }
     }
 
-    func holdsWrites(from moment: Moment?) { state.withLock { $0.fencer?.expectHold(from: moment) } }
+    func holdsWrites(from moment: Moment?) { state.withLock { $0.fencer?.expectSuspension(from: moment) } }
 
     /// Passes a postmaster to the fencer. Call this for every postmaster as soon as it exists.
-    func guards(_ server: ProcessHandle) {
+    func setPostmaster(_ server: ProcessHandle) {
         state.withLock { state in
             state.server = server
-            state.fencer?.guards(server)
+            state.fencer?.setPostmaster(server)
         }
     }
 
     /// Records why it is unknown whether PostgreSQL is running. Pass nil if its state is known.
-    func doubts(_ why: String?) { state.withLock { $0.doubt = why } }
+    func setPostmasterLookupError(_ reason: String?) { state.withLock { $0.postmasterLookupError = reason } }
 
     /// The reason why a required fencer is not working, or nil if it works or is optional. A fencer that has just been
     /// given its postmaster has up to one second to find it.
@@ -118,11 +118,11 @@ final class FencerGuard: Sendable {
             guard isRequired else { return nil }
             let time = SystemTime()
             let end = time.now + .seconds(1)
-            while state.withLock({ $0.isUnproven }), time.now < end {
+            while state.withLock({ $0.isAwaitingConfirmation }), time.now < end {
                 await time.sleep(until: time.now + .milliseconds(5))
             }
             return state.withLock { state in
-                let gap = state.gap ?? (state.isUnproven ? "the fencer has not found PostgreSQL yet" : nil)
+                let gap = state.unavailabilityReason ?? (state.isAwaitingConfirmation ? "the fencer has not found PostgreSQL yet" : nil)
                 return gap.map { "fencer.mode is required, and there is none: \($0)" }
             }
         }
@@ -133,39 +133,39 @@ final class FencerGuard: Sendable {
     var defect: String? {
         guard isRequired else { return nil }
         return state.withLock { state in
-            state.isBlind ? state.gap.map { "fencer.mode is required: \($0)" } : nil
+            state.isServerUnfenceable ? state.unavailabilityReason.map { "fencer.mode is required: \($0)" } : nil
         }
     }
 
     /// The reason why no fencer is working, or nil if one is.
-    var gap: String? { isOff ? "fencer.mode is off" : state.withLock { $0.gap } }
+    var unavailabilityReason: String? { isOff ? "fencer.mode is off" : state.withLock { $0.unavailabilityReason } }
 
-    func newStrike() -> GuardStrike? {
+    func newStrike() -> FencingEvent? {
         state.withLock { state in
-            let strike = state.fencer?.strike ?? state.news
-            state.fencer?.forgetStrike()
-            state.news = nil
-            return strike.map { GuardStrike(at: $0.at, processes: $0.processes) }
+            let strike = state.fencer?.lastKill ?? state.unreportedEvent
+            state.fencer?.clearLastKill()
+            state.unreportedEvent = nil
+            return strike.map { FencingEvent(at: $0.at, processes: $0.processCount) }
         }
     }
 
     private func start(_ state: inout State) {
         if state.fencer != nil { log.error("the fencer is gone, starting another one") }
         do throws(PatroniPlatform.Errno) {
-            let (fencer, earlier) = try Fencer.start(guarding: FileReading.placeOf(directory), server: state.server)
-            (state.fencer, state.news, state.problem) = (fencer, earlier, nil)
+            let (fencer, earlier) = try Fencer.start(guarding: FileReading.resolvedPath(directory), server: state.server)
+            (state.fencer, state.unreportedEvent, state.startError) = (fencer, earlier, nil)
         } catch {
-            if state.problem == nil { log.warning("no fencer: \(error). \(Self.consequence)") }
-            (state.fencer, state.problem) = (nil, "\(error)")
+            if state.startError == nil { log.warning("no fencer: \(error). \(Self.splitBrainWarning)") }
+            (state.fencer, state.startError) = (nil, "\(error)")
         }
     }
 
-    private func complain(_ state: inout State) {
-        guard state.isBlind, let gap = state.gap, gap != state.complaint else { return }
-        state.complaint = gap
-        log.warning("\(gap). \(Self.consequence)")
+    private func warnIfUnfenceable(_ state: inout State) {
+        guard state.isServerUnfenceable, let gap = state.unavailabilityReason, gap != state.lastWarning else { return }
+        state.lastWarning = gap
+        log.warning("\(gap). \(Self.splitBrainWarning)")
     }
 
-    private static let consequence =
+    private static let splitBrainWarning =
         "When this agent hangs, PostgreSQL may accept writes beside another primary"
 }

@@ -17,7 +17,7 @@ package struct LeaseGuards: LeaseGuard {
         let postgres = configuration.postgres
         let search = await Postmaster.find(
             dataDirectory: postgres.dataDirectory,
-            programs: PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.programNames),
+            programs: PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames),
             by: time.now + .seconds(2), time: time)
         (fencer, watchdog) = await offPool {
             (
@@ -30,15 +30,15 @@ package struct LeaseGuards: LeaseGuard {
     }
 
     /// The reason why the agent must not start, or nil if it may.
-    package var obstacleToStart: String? { get async { await fencer.obstacle } }
+    package var startupError: String? { get async { await fencer.obstacle } }
 
     /// Shuts down the watchdog guard. Call this before the agent exits.
     package func finish() async { await watchdog.finish() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
-    package func leads(until end: Moment?) { watchdog.leads(until: end) }
-    package func holdsWrites(from moment: Moment?) { fencer.holdsWrites(from: moment) }
-    package var hasFencer: Bool { fencer.gap == nil }
+    package func setWatchdogDeadline(_ end: Moment?) { watchdog.leads(until: end) }
+    package func setSuspensionDeadline(_ moment: Moment?) { fencer.holdsWrites(from: moment) }
+    package var hasFencer: Bool { fencer.unavailabilityReason == nil }
 
     package var obstacle: String? {
         get async {
@@ -47,17 +47,17 @@ package struct LeaseGuards: LeaseGuard {
         }
     }
 
-    package var defect: String? { watchdog.defect ?? fencer.defect }
-    package func newStrike() -> GuardStrike? { fencer.newStrike() }
-    package func follow(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.follow(settings, cluster) }
+    package var failureReason: String? { watchdog.defect ?? fencer.defect }
+    package func takeFencingEvent() -> FencingEvent? { fencer.newStrike() }
+    package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.follow(settings, cluster) }
 
     package var summary: String? {
-        Self.summary(fencer: fencer.gap, watchdog: watchdog.gap)
+        Self.summary(fencer: fencer.unavailabilityReason, watchdog: watchdog.unavailabilityReason)
     }
 
     /// Returns the reason why the watchdog device is unusable, as far as that can be determined without activating it.
     package static func problem(with watchdog: WatchdogSettings, _ cluster: ClusterSettings) -> WatchdogProblem? {
-        WatchdogOrder(watchdog, cluster).problem
+        WatchdogTarget(watchdog, cluster).problem
     }
 
     /// Lists the working guards. `fencer` and `watchdog` are the reasons why each guard is not working, or nil if it

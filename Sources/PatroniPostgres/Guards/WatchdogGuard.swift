@@ -11,98 +11,98 @@ import Synchronization
 
 /// Resets the node if neither the agent nor the fencer has stopped a primary in time.
 actor WatchdogGuard {
-    private struct Board {
-        var order: WatchdogOrder
+    private struct SharedState {
+        var target: WatchdogTarget
         var problem: WatchdogProblem?
         /// The time until which activation is not retried, so that lease renewals have no effect. It is nil during an
         /// update.
-        var restsUntil: Moment?
+        var retryTime: Moment?
     }
 
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
     /// The desired state and the latest result, which can be accessed without waiting for the device.
-    private nonisolated let board: Mutex<Board>
+    private nonisolated let shared: Mutex<SharedState>
     private nonisolated let time: any TimeSource
     private nonisolated let log: Logger
-    private var keeper: WatchdogKeeper
+    private var controller: WatchdogController
     private var alarm: Alarm?
-    private var alarmNumber = 0
+    private var timerGeneration = 0
 
     /// Creates the guard. This call blocks while it checks the device file.
     init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, time: any TimeSource, log: Logger) {
-        let order = WatchdogOrder(settings, cluster)
-        board = Mutex(Board(order: order, problem: order.problem))
-        keeper = WatchdogKeeper(log: log)
+        let target = WatchdogTarget(settings, cluster)
+        shared = Mutex(SharedState(target: target, problem: target.problem))
+        controller = WatchdogController(log: log)
         self.time = time
         self.log = log
     }
 
     nonisolated func leads(until end: Moment?) {
-        let isWaiting = board.withLock { board in
-            defer { board.order.leadsUntil = end }
+        let skipsUpdate = shared.withLock { state in
+            defer { state.target.leaseExpiry = end }
             // If the leader requires a watchdog, every renewal must verify that the device is still available.
-            if board.order.settings.mode == .required { return false }
-            if let rest = board.restsUntil, time.now < rest { return true }
-            return end == nil && board.order.leadsUntil == nil
+            if state.target.settings.mode == .required { return false }
+            if let retryTime = state.retryTime, time.now < retryTime { return true }
+            return end == nil && state.target.leaseExpiry == nil
         }
-        if !isWaiting { tendSoon() }
+        if !skipsUpdate { scheduleUpdate() }
     }
 
     nonisolated func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {
-        board.withLock { $0.order = WatchdogOrder(watchdog, settings, leadsUntil: $0.order.leadsUntil) }
-        tendSoon()
+        shared.withLock { $0.target = WatchdogTarget(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
+        scheduleUpdate()
     }
 
     /// Schedules an update. Each task applies the target that is current when it runs, so their order does not matter.
-    private nonisolated func tendSoon() { Task { await tend() } }
+    private nonisolated func scheduleUpdate() { Task { await update() } }
 
-    private func tend() {
-        alarm?.callOff()
-        alarmNumber += 1
-        let order = board.withLock { board in
-            board.restsUntil = nil
-            return board.order
+    private func update() {
+        alarm?.cancel()
+        timerGeneration += 1
+        let target = shared.withLock { state in
+            state.retryTime = nil
+            return state.target
         }
-        let next = keeper.tend(order, at: time.now)
-        let problem = keeper.problem(order, at: time.now)
-        let rest = keeper.nextStart(order)
-        board.withLock { ($0.problem, $0.restsUntil) = (problem, rest) }
-        alarm = next.map { [alarmNumber] at in
-            time.alarm(at: at) { [weak self] in Task { await self?.rings(alarmNumber) } }
+        let next = controller.update(target, at: time.now)
+        let problem = controller.problem(target, at: time.now)
+        let retryTime = controller.nextRetry(target)
+        shared.withLock { ($0.problem, $0.retryTime) = (problem, retryTime) }
+        alarm = next.map { [timerGeneration] at in
+            time.alarm(at: at) { [weak self] in Task { await self?.handleTimer(timerGeneration) } }
         }
     }
 
     /// Runs an update unless the timer is stale. A cancelled timer can still fire.
-    private func rings(_ number: Int) {
-        if number == alarmNumber { tend() }
+    private func handleTimer(_ number: Int) {
+        if number == timerGeneration { update() }
     }
 
     /// Activates the device if necessary. The value is the reason why a required device could not be activated
     /// (HA-127).
     nonisolated var obstacle: String? {
         get async {
-            await tend()
-            return board.withLock { board in
-                board.order.leadsUntil == nil || board.order.settings.mode != .required
-                    ? nil : board.problem.map { "Not promoting self because watchdog could not be activated: \($0)" }
+            await update()
+            return shared.withLock { state in
+                state.target.leaseExpiry == nil || state.target.settings.mode != .required
+                    ? nil : state.problem.map { "Not promoting self because watchdog could not be activated: \($0)" }
             }
         }
     }
 
     nonisolated var defect: String? {
-        board.withLock { $0.order.settings.mode == .required ? $0.problem?.description : nil }
+        shared.withLock { $0.target.settings.mode == .required ? $0.problem?.description : nil }
     }
 
     /// The reason why the watchdog provides no protection, or nil if it does.
-    nonisolated var gap: String? { board.withLock { $0.problem?.saw } }
+    nonisolated var unavailabilityReason: String? { shared.withLock { $0.problem?.finding } }
 
     /// Updates the device one last time. Call this before the agent exits.
     func finish() {
-        tend()
-        alarm?.callOff()
-        keeper.finish()
-        guard keeper.isCounting else { return }
+        update()
+        alarm?.cancel()
+        controller.finish()
+        guard controller.isArmed else { return }
         log.error("Leaving watchdog running: PostgreSQL could not be stopped, so this machine will be reset")
     }
 }

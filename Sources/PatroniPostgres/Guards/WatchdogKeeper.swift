@@ -8,214 +8,214 @@ import PatroniSupport
 import SystemPackage
 
 /// The state of the watchdog device. Any method can block on the hardware.
-struct WatchdogKeeper {
+struct WatchdogController {
     /// The delay before a failed activation is retried, unless the settings change.
-    static let retryPause: Duration = .seconds(60)
+    static let retryDelay: Duration = .seconds(60)
 
     private var device: WatchdogDevice?
     /// The target that was most recently applied to the device.
-    private var told: WatchdogOrder?
+    private var appliedTarget: WatchdogTarget?
     /// The time of the next keepalive, unless the lease is renewed earlier.
-    private var due: Moment?
-    private var failure: (problem: WatchdogProblem, order: WatchdogOrder, at: Moment)?
+    private var nextKeepalive: Moment?
+    private var failure: (problem: WatchdogProblem, order: WatchdogTarget, at: Moment)?
     /// Devices that are no longer needed but cannot be disabled. Without keepalives they would reset a healthy node.
-    private var idle: [WatchdogDevice] = []
-    private var idleDue: Moment?
+    private var idleDevices: [WatchdogDevice] = []
+    private var nextIdleKeepalive: Moment?
     private let log: Logger
-    private let open: Opening
+    private let open: DeviceOpener
 
-    typealias Opening = @Sendable (FilePath, WatchdogDevice.Driver) throws(FileError) -> WatchdogDevice
+    typealias DeviceOpener = @Sendable (FilePath, WatchdogDevice.Driver) throws(FileError) -> WatchdogDevice
 
     init(
         log: Logger,
-        open: @escaping Opening = { (path, driver) throws(FileError) in try WatchdogDevice(opening: path, as: driver) }
+        open: @escaping DeviceOpener = { (path, driver) throws(FileError) in try WatchdogDevice(opening: path, as: driver) }
     ) {
         self.log = log
         self.open = open
     }
 
     /// Whether the device is armed and will reset the node when the lease expires.
-    var isCounting: Bool { device != nil }
+    var isArmed: Bool { device != nil }
 
     /// Performs the work that is due. Returns the time of the next required call, assuming that the target does not
     /// change.
-    mutating func tend(_ order: WatchdogOrder, at now: Moment) -> Moment? {
-        let next = guardLease(order, at: now)
+    mutating func update(_ target: WatchdogTarget, at now: Moment) -> Moment? {
+        let next = guardLease(target, at: now)
         return [next, feedIdle(at: now)].compactMap(\.self).min()
     }
 
     /// Prepares for the agent's exit. A device that cannot be disabled gets a final keepalive, to give the next agent
     /// as much time as possible.
     mutating func finish() {
-        for device in idle {
+        for device in idleDevices {
             try? device.keepAlive()
             log.warning(
                 "Watchdog implementation can't be disabled. System will reboot after \(device.timeout) seconds when watchdog times out."
             )
             try? device.stop()
         }
-        idle = []
+        idleDevices = []
     }
 
     private mutating func feedIdle(at now: Moment) -> Moment? {
-        guard let shortest = idle.map(\.timeout).min() else { return nil }
-        if let idleDue, now < idleDue { return idleDue }
-        for device in idle {
+        guard let shortest = idleDevices.map(\.timeout).min() else { return nil }
+        if let nextIdleKeepalive, now < nextIdleKeepalive { return nextIdleKeepalive }
+        for device in idleDevices {
             do throws(FileError) { try device.keepAlive() } catch { log.error("This machine will be reset: \(error)") }
         }
-        idleDue = now + .seconds(Int64(shortest)) / 3
-        return idleDue
+        nextIdleKeepalive = now + .seconds(Int64(shortest)) / 3
+        return nextIdleKeepalive
     }
 
-    private mutating func guardLease(_ order: WatchdogOrder, at now: Moment) -> Moment? {
-        if let told, told.settings.device != order.settings.device || told.settings.driver != order.settings.driver {
+    private mutating func guardLease(_ target: WatchdogTarget, at now: Moment) -> Moment? {
+        if let appliedTarget, appliedTarget.settings.device != target.settings.device || appliedTarget.settings.driver != target.settings.driver {
             stop()
         }
-        guard let end = order.leadsUntil, order.settings.mode != .off, let driver = order.driver else {
+        guard let end = target.leaseExpiry, target.settings.mode != .off, let driver = target.driver else {
             stop()
             return nil
         }
         // The lease is about to expire. The next leader relies on the timeout that was last set on the device.
-        guard order.timeout(at: now, until: end) >= 1 else { return nil }
-        if isWaiting(order, now) { return nil }
+        guard target.timeout(at: now, until: end) >= 1 else { return nil }
+        if isAwaitingRetry(target, now) { return nil }
         do throws(WatchdogProblem) {
-            if device == nil { device = try start(order, driver) }
-            return try feed(order, until: end, now)
+            if device == nil { device = try start(target, driver) }
+            return try feed(target, until: end, now)
         } catch {
-            report(error, order, now)
+            report(error, target, now)
             stop()
             return nil
         }
     }
 
     /// Returns the reason why no device protects or can protect the lease, or nil if there is no problem.
-    func problem(_ order: WatchdogOrder, at now: Moment) -> WatchdogProblem? {
+    func problem(_ target: WatchdogTarget, at now: Moment) -> WatchdogProblem? {
         if device != nil { return nil }
-        return isWaiting(order, now) ? failure?.problem : order.problem
+        return isAwaitingRetry(target, now) ? failure?.problem : target.problem
     }
 
     /// Returns the time at which a failed activation is retried, or nil if the device is active or has not failed with
     /// these settings.
-    func nextStart(_ order: WatchdogOrder) -> Moment? {
-        guard device == nil, let failure, failure.order.isLike(order) else { return nil }
-        return failure.at + Self.retryPause
+    func nextRetry(_ target: WatchdogTarget) -> Moment? {
+        guard device == nil, let failure, failure.order.hasSameSettings(as: target) else { return nil }
+        return failure.at + Self.retryDelay
     }
 
-    private func isWaiting(_ order: WatchdogOrder, _ now: Moment) -> Bool { nextStart(order).map { now < $0 } ?? false }
+    private func isAwaitingRetry(_ target: WatchdogTarget, _ now: Moment) -> Bool { nextRetry(target).map { now < $0 } ?? false }
 
-    private mutating func start(_ order: WatchdogOrder, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
+    private mutating func start(_ target: WatchdogTarget, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
         -> WatchdogDevice
     {
-        if let problem = order.problem { throw problem }
+        if let problem = target.problem { throw problem }
         var device: WatchdogDevice
-        if let place = idle.firstIndex(where: { $0.path == order.settings.device }) {
-            device = idle.remove(at: place)
+        if let index = idleDevices.firstIndex(where: { $0.path == target.settings.device }) {
+            device = idleDevices.remove(at: index)
         } else {
-            device = try Self.trying(order) { [open] () throws(FileError) in try open(order.settings.device, driver) }
+            device = try Self.mappingDeviceErrors(target) { [open] () throws(FileError) in try open(target.settings.device, driver) }
         }
         do throws(WatchdogProblem) {
-            if device.takesTimeout {
-                try Self.trying(order) { () throws(FileError) in try device.setTimeout(order.timeout) }
+            if device.supportsSettingTimeout {
+                try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.setTimeout(target.timeout) }
             }
-            try judge(device, order)
+            try validateTimeout(device, target)
         } catch {
-            retire(device)
+            release(device)
             throw error
         }
         if !device.canBeStopped {
             log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni has ended.")
         }
         log.info(
-            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(order.slack) seconds")
+            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slack) seconds")
         return device
     }
 
     /// Checks the device's actual timeout, because a driver can impose its own (HA-295).
-    private func judge(_ device: WatchdogDevice, _ order: WatchdogOrder) throws(WatchdogProblem) {
-        if device.timeout < order.loopWait {
+    private func validateTimeout(_ device: WatchdogDevice, _ target: WatchdogTarget) throws(WatchdogProblem) {
+        if device.timeout < target.loopWait {
             throw WatchdogProblem(
-                saw: "\(device.path) waits for \(device.timeout) s only, less than loop_wait (\(order.loopWait) s)",
+                finding: "\(device.path) waits for \(device.timeout) s only, less than loop_wait (\(target.loopWait) s)",
                 remedy: "lower loop_wait, or use a device whose timeout can be set")
         }
-        guard device.timeout > order.timeout else { return }
-        if order.settings.mode == .required {
+        guard device.timeout > target.timeout else { return }
+        if target.settings.mode == .required {
             throw WatchdogProblem(
-                saw: "\(device.path) waits for \(device.timeout) s, too long for a lease of \(order.ttl) s",
+                finding: "\(device.path) waits for \(device.timeout) s, too long for a lease of \(target.ttl) s",
                 remedy: "raise ttl, or use a device whose timeout can be set")
         }
         log.warning(
-            "Watchdog timeout \(device.timeout) seconds does not ensure safe termination within \(order.timeout) seconds"
+            "Watchdog timeout \(device.timeout) seconds does not ensure safe termination within \(target.timeout) seconds"
         )
     }
 
     private mutating func feed(
-        _ order: WatchdogOrder, until end: Moment, _ now: Moment
+        _ target: WatchdogTarget, until end: Moment, _ now: Moment
     ) throws(WatchdogProblem) -> Moment? {
         guard var device else { return nil }
-        let isRenewed = told?.leadsUntil != end
-        if !isRenewed, due.map({ now < $0 }) ?? true { return due }
-        let seconds = order.timeout(at: now, until: end)
+        let isRenewed = appliedTarget?.leaseExpiry != end
+        if !isRenewed, nextKeepalive.map({ now < $0 }) ?? true { return nextKeepalive }
+        let seconds = target.timeout(at: now, until: end)
         // New settings take effect at the next renewal, as they do for the lease (HA-296).
-        if isRenewed, device.takesTimeout, seconds != device.timeout {
-            try Self.trying(order) { () throws(FileError) in try device.setTimeout(seconds) }
+        if isRenewed, device.supportsSettingTimeout, seconds != device.timeout {
+            try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.setTimeout(seconds) }
             self.device = device
         }
         // A renewal always sends a keepalive, because the timeout is either short enough or cannot be changed.
         if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeout, until: end) {
-            try Self.trying(order) { () throws(FileError) in try device.keepAlive() }
+            try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.keepAlive() }
         }
         if isRenewed {
-            if let told, !told.isLike(order) {
+            if let appliedTarget, !appliedTarget.hasSameSettings(as: target) {
                 log.info(
-                    "\(device.name) updated with \(device.timeout) second timeout, timing slack \(order.slack) seconds"
+                    "\(device.name) updated with \(device.timeout) second timeout, timing slack \(target.slack) seconds"
                 )
             }
-            told = order
+            appliedTarget = target
         }
-        due = KeepaliveTiming.next(after: now, timeout: device.timeout, until: end)
-        return due
+        nextKeepalive = KeepaliveTiming.next(after: now, timeout: device.timeout, until: end)
+        return nextKeepalive
     }
 
     /// Disables the device, because this node no longer accepts writes or the watchdog was turned off (HA-293, HA-294).
     private mutating func stop() {
         guard let device else { return }
-        (self.device, told) = (nil, nil)
-        retire(device)
+        (self.device, appliedTarget) = (nil, nil)
+        release(device)
     }
 
-    private mutating func retire(_ device: WatchdogDevice) {
-        guard device.endsCounting() else {
+    private mutating func release(_ device: WatchdogDevice) {
+        guard device.disarm() else {
             log.warning("\(device.path) can't be stopped: it is fed as long as this agent runs")
-            idle.append(device)
-            idleDue = nil
+            idleDevices.append(device)
+            nextIdleKeepalive = nil
             return
         }
         do throws(FileError) { try device.stop() } catch { log.error("Error while disabling watchdog: \(error)") }
     }
 
     /// Logs each problem once. The absence of an optional device is logged at debug level (HA-299).
-    private mutating func report(_ problem: WatchdogProblem, _ order: WatchdogOrder, _ now: Moment) {
-        let isNews = failure?.problem != problem
-        failure = (problem, order, now)
-        if !isNews { return }
-        let level: Logger.Level = order.settings.mode == .required ? .error : isCounting ? .warning : .debug
+    private mutating func report(_ problem: WatchdogProblem, _ target: WatchdogTarget, _ now: Moment) {
+        let isNewProblem = failure?.problem != problem
+        failure = (problem, target, now)
+        if !isNewProblem { return }
+        let level: Logger.Level = target.settings.mode == .required ? .error : isArmed ? .warning : .debug
         log.log(level: level, "Could not activate watchdog: \(problem)")
     }
 
-    private static func trying<Value>(
-        _ order: WatchdogOrder, _ body: () throws(FileError) -> Value
+    private static func mappingDeviceErrors<Value>(
+        _ target: WatchdogTarget, _ body: () throws(FileError) -> Value
     ) throws(WatchdogProblem) -> Value {
         do throws(FileError) { return try body() } catch {
             throw WatchdogProblem(
-                saw: "\(error)",
-                remedy: "see whether another program uses \(order.settings.device), or name another device")
+                finding: "\(error)",
+                remedy: "see whether another program uses \(target.settings.device), or name another device")
         }
     }
 }
 
-extension WatchdogOrder {
+extension WatchdogTarget {
     /// Returns whether the targets are equal except for the lease.
-    func isLike(_ other: WatchdogOrder) -> Bool {
+    func hasSameSettings(as other: WatchdogTarget) -> Bool {
         settings == other.settings && ttl == other.ttl && loopWait == other.loopWait
     }
 }

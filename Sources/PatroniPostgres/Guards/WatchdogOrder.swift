@@ -7,25 +7,25 @@ import PatroniSupport
 
 /// A problem with the watchdog, and how to fix it.
 package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertible {
-    package var saw: String
+    package var finding: String
     package var remedy: String
 
-    package var description: String { "\(saw); \(remedy)" }
+    package var description: String { "\(finding); \(remedy)" }
 }
 
 /// The expiry of this member's lease, and the watchdog settings that apply until then.
-struct WatchdogOrder: Sendable, Equatable {
+struct WatchdogTarget: Sendable, Equatable {
     var settings: WatchdogSettings
     var ttl: Int
     var loopWait: Int
     /// The expiry of the lease, or nil if this node does not accept writes and needs no watchdog.
-    var leadsUntil: Moment?
+    var leaseExpiry: Moment?
 
-    init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, leadsUntil: Moment? = nil) {
+    init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, leaseExpiry: Moment? = nil) {
         self.settings = settings
         ttl = Int(cluster.ttl.wholeSeconds)
         loopWait = Int(cluster.loopWait.wholeSeconds)
-        self.leadsUntil = leadsUntil
+        self.leaseExpiry = leaseExpiry
     }
 
     /// The number of seconds without a keepalive after which the device resets the node.
@@ -44,18 +44,18 @@ struct WatchdogOrder: Sendable, Equatable {
 
     /// The reason why the device is unusable, as far as that can be determined without activating it (HA-298).
     var problem: WatchdogProblem? {
-        if settings.mode == .off { return WatchdogProblem(saw: "watchdog.mode is off", remedy: "set it to automatic") }
+        if settings.mode == .off { return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set it to automatic") }
         guard driver != nil else {
-            return WatchdogProblem(saw: "there is no such watchdog.driver", remedy: "remove the setting")
+            return WatchdogProblem(finding: "there is no such watchdog.driver", remedy: "remove the setting")
         }
         if slack < 0 {
             return WatchdogProblem(
-                saw: "the watchdog's timeout would be \(timeout) s, less than loop_wait (\(loopWait) s)",
+                finding: "the watchdog's timeout would be \(timeout) s, less than loop_wait (\(loopWait) s)",
                 remedy: "raise ttl (\(ttl) s), or lower loop_wait or watchdog.safety_margin")
         }
         return WatchdogDevice.problem(with: settings.device).map { problem in
             WatchdogProblem(
-                saw: problem,
+                finding: problem,
                 remedy: "load a driver (modprobe softdog) and make this user the owner of \(settings.device)")
         }
     }
@@ -68,16 +68,16 @@ struct WatchdogOrder: Sendable, Equatable {
 /// Schedules keepalives between two lease renewals.
 enum KeepaliveTiming {
     /// How long before the lease expires the node is reset.
-    static let reserve: Duration = .milliseconds(500)
+    static let resetMargin: Duration = .milliseconds(500)
     /// The delay with which a timer is allowed to fire.
-    private static let patience: Duration = .milliseconds(250)
+    private static let timerTolerance: Duration = .milliseconds(250)
 
     /// Returns the time of the last safe keepalive. A later one would keep the node running after the lease has
     /// expired.
-    static func latest(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - reserve }
+    static func latest(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - resetMargin }
 
     static func isSafe(at now: Moment, timeout: Int, until end: Moment) -> Bool {
-        now <= latest(timeout: timeout, until: end) + patience
+        now <= latest(timeout: timeout, until: end) + timerTolerance
     }
 
     /// Returns the time of the next keepalive if the lease is not renewed first, or nil if no keepalive is safe.

@@ -14,7 +14,7 @@ final class APIStatusReader: Sendable {
 
     /// The HA loop's observations share this cache.
     let unreplayedWAL: UnreplayedWAL
-    private let connection: Inspection
+    private let connection: ServerInspector
     private let time: any TimeSource
     private let lastRejection = Mutex<Moment?>(nil)
 
@@ -28,20 +28,20 @@ final class APIStatusReader: Sendable {
     /// If the server rejects the connection, the result has no status and the caller uses the HA loop's last observation.
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let requestedAt = time.now
-        let unknown = ServerReading(status: nil, asked: requestedAt)
+        let unknown = ServerReading(status: nil, requestedAt: requestedAt)
         if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.backoff { return unknown }
         do throws(SQLError) {
-            let server = try await connection.running(leaderTimeline: leaderTimeline, by: deadline)
+            let server = try await connection.queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
             let senders = (try? await connection.walSenders(by: deadline)) ?? []
             let status = await unreplayedWAL.adding(to: .running(server), by: deadline)
-            return ServerReading(status: status, walSenders: senders, asked: requestedAt)
+            return ServerReading(status: status, walSenders: senders, requestedAt: requestedAt)
         } catch {
             // If nothing listens at the address, the server might have exited since the last observation.
             if let refusal = LoginRefusal(error), refusal.cause != .address {
                 lastRejection.withLock { $0 = requestedAt }
                 return unknown
             }
-            return ServerReading(status: .unresponsive(error.description), asked: requestedAt)
+            return ServerReading(status: .unresponsive(error.description), requestedAt: requestedAt)
         }
     }
 

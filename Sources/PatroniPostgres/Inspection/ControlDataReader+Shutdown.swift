@@ -12,33 +12,33 @@ extension ControlDataReader {
         guard data.state == .shutDown, let location = data.checkpoint, let timeline = data.timeline else { return nil }
         // If archiving is on, the server switches segments first, so the checkpoint is the first record of a segment.
         // At any other offset there was no switch, and pg_waldump is not needed. Segments are at least 1 MiB.
-        guard location.rawValue % Self.smallestSegment == Self.segmentHeader,
-            let checkpoint = await record(at: location, timeline, by: deadline), checkpoint.manager == "XLOG",
+        guard location.rawValue % Self.minimumSegmentSize == Self.segmentHeaderSize,
+            let checkpoint = await record(at: location, timeline, by: deadline), checkpoint.resourceManager == "XLOG",
             checkpoint.description.hasPrefix("CHECKPOINT_SHUTDOWN"),
-            let previous = await record(at: checkpoint.previous, timeline, by: deadline), previous.manager == "XLOG",
+            let previous = await record(at: checkpoint.previous, timeline, by: deadline), previous.resourceManager == "XLOG",
             previous.description == "SWITCH"
         else { return ShutdownCheckpoint(location: location) }
         return ShutdownCheckpoint(location: location, lastPosition: checkpoint.previous)
     }
 
-    private static let smallestSegment: UInt64 = 1 << 20
+    private static let minimumSegmentSize: UInt64 = 1 << 20
     /// The size of the page header that precedes the first record of a segment.
-    private static let segmentHeader: UInt64 = 40
+    private static let segmentHeaderSize: UInt64 = 40
 
-    private func record(at position: LSN, _ timeline: Timeline, by deadline: Moment) async -> WALRecord? {
+    private func record(at position: LSN, _ timeline: Timeline, by deadline: Moment) async -> WALDumpRecord? {
         let arguments = [
             "--path=\(dataDirectory.appending("pg_wal"))", "-t", "\(timeline)", "-s", "\(position)", "-n", "1",
         ]
         let result = try? await programs.run(.walDump, arguments, english: true, by: deadline)
-        guard let record = result.flatMap({ WALRecord($0.output) }), record.position == position else { return nil }
+        guard let record = result.flatMap({ WALDumpRecord($0.output) }), record.lsn == position else { return nil }
         return record
     }
 }
 
 /// One line of pg_waldump output.
-struct WALRecord: Sendable, Hashable {
-    var manager: String
-    var position: LSN
+struct WALDumpRecord: Sendable, Hashable {
+    var resourceManager: String
+    var lsn: LSN
     var previous: LSN
     var description: String
 
@@ -52,8 +52,8 @@ struct WALRecord: Sendable, Hashable {
         guard let manager = word(after: "rmgr:"), let position = word(after: "lsn:").flatMap({ LSN($0) }),
             let previous = word(after: "prev ").flatMap({ LSN($0) }), let text = line.firstRange(of: "desc: ")
         else { return nil }
-        self.manager = manager
-        self.position = position
+        self.resourceManager = manager
+        self.lsn = position
         self.previous = previous
         description = line[text.upperBound...].trimmed
     }

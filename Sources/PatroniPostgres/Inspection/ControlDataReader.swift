@@ -28,14 +28,14 @@ package struct ControlDataReader: Sendable {
     /// Classifies the contents of the data directory.
     package func inspect(by deadline: Moment) async -> DataDirectory {
         let directory = dataDirectory
-        let look = await offPool(by: deadline) { () -> Look in Self.look(at: directory) }
-        switch look {
+        let contents = await offPool(by: deadline) { () -> DirectoryContents in Self.classify(directory) }
+        switch contents {
         case nil: return .inaccessible("\(dataDirectory) did not answer in time")
-        case .holds(let data): return .holds(data)
+        case .cluster(let data): return .initialized(data)
         case .empty: return .empty
         case .inaccessible(let reason): return .inaccessible(reason)
-        case .holdsFiles:
-            do throws(ControlDataError) { return .holds(try await read(by: deadline)) } catch {
+        case .otherFiles:
+            do throws(ControlDataError) { return .initialized(try await read(by: deadline)) } catch {
                 return .unreadable(error.description)
             }
         }
@@ -49,12 +49,12 @@ package struct ControlDataReader: Sendable {
         for attempt in 0..<5 {
             if attempt > 0 { await time.sleep(until: min(deadline, time.now + .milliseconds(10))) }
             let directory = dataDirectory
-            let result = await offPool(by: deadline) { () -> Result<ControlData, ControlFile.Problem> in
-                Self.readNow(directory)
+            let result = await offPool(by: deadline) { () -> Result<ControlData, ControlFile.ParseError> in
+                Self.readBlocking(directory)
             }
             switch result {
             case .success(let data): return data
-            case .failure(.unknownVersion): return try await readByProgram(by: deadline)
+            case .failure(.unknownVersion): return try await readWithPgControldata(by: deadline)
             case .failure(.file(let text)): throw ControlDataError(text)
             case .failure(.wrongChecksum): reason = "the checksum of \(path) is wrong"
             case .failure(.malformed): reason = "\(path) is too short or holds impossible values"
@@ -62,16 +62,16 @@ package struct ControlDataReader: Sendable {
             }
         }
         // The file might have the layout of another architecture, so pg_controldata is tried.
-        do throws(ControlDataError) { return try await readByProgram(by: deadline) } catch {
+        do throws(ControlDataError) { return try await readWithPgControldata(by: deadline) } catch {
             throw ControlDataError("\(reason); \(error)")
         }
     }
 
     /// Parses the control file directly. This call blocks.
-    private static func readNow(_ directory: FilePath) -> Result<ControlData, ControlFile.Problem> {
+    private static func readBlocking(_ directory: FilePath) -> Result<ControlData, ControlFile.ParseError> {
         do throws(FileError) {
             let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
-            return found.map { isUnstartedCopy(directory, $0) ? $0.startingUp : $0 }
+            return found.map { isUnstartedBackup(directory, $0) ? $0.startingUp : $0 }
         } catch {
             return .failure(.file(error.description))
         }
@@ -79,7 +79,7 @@ package struct ControlDataReader: Sendable {
 
     /// Returns whether the directory is a base backup that has never been started. Its control file still shows the
     /// state of the source server. This call blocks.
-    private static func isUnstartedCopy(_ directory: FilePath, _ control: ControlData) -> Bool {
+    private static func isUnstartedBackup(_ directory: FilePath, _ control: ControlData) -> Bool {
         control.state == .inProduction && FileReading.exists(directory.appending("backup_label"))
             && !FileReading.exists(directory.appending("postmaster.pid"))
     }
@@ -90,7 +90,7 @@ package struct ControlDataReader: Sendable {
         do throws(ProgramError) {
             result = try await programs.run(.controlData, [dataDirectory.string], english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
-        guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.complaint)") }
+        guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.errorSummary)") }
         // pg_controldata prints the values despite a wrong checksum, but PostgreSQL refuses to start.
         if (result.output + result.errorOutput).contains("CRC checksum does not match") {
             throw ControlDataError("pg_controldata finds a wrong checksum in \(dataDirectory)/global/pg_control")
@@ -102,36 +102,36 @@ package struct ControlDataReader: Sendable {
         }
     }
 
-    private func readByProgram(by deadline: Moment) async throws(ControlDataError) -> ControlData {
+    private func readWithPgControldata(by deadline: Moment) async throws(ControlDataError) -> ControlData {
         let lines = Dictionary(try await report(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         guard let data = ControlData(controlDataLines: lines) else {
             throw ControlDataError("pg_controldata printed no system identifier or an unknown cluster state")
         }
         let directory = dataDirectory
-        let isCopy = await offPool(by: deadline) { () -> Bool in Self.isUnstartedCopy(directory, data) }
+        let isCopy = await offPool(by: deadline) { () -> Bool in Self.isUnstartedBackup(directory, data) }
         guard let isCopy else { throw ControlDataError("\(dataDirectory) did not answer in time") }
         return isCopy ? data.startingUp : data
     }
 
-    private enum Look: Sendable {
+    private enum DirectoryContents: Sendable {
         /// The directory contains a cluster. This is the common case and needs only one disk access.
-        case holds(ControlData)
-        case empty, holdsFiles
+        case cluster(ControlData)
+        case empty, otherFiles
         case inaccessible(String)
     }
 
     /// Classifies the directory. Hidden files and `lost+found` are ignored, because a new volume has them. The remains
     /// of an interrupted clone also count as empty.
-    private static func look(at directory: FilePath) -> Look {
-        if UnfinishedCopy.isIn(directory) { return .empty }
-        if case .success(let data) = readNow(directory) { return .holds(data) }
+    private static func classify(_ directory: FilePath) -> DirectoryContents {
+        if IncompleteDataDirectory.isAbandoned(directory) { return .empty }
+        if case .success(let data) = readBlocking(directory) { return .cluster(data) }
         do throws(FileError) {
             let file = directory.appending("global/pg_control")
             if try FileReading.kind(file) == .file {
-                return obstacle(to: file).map { .inaccessible($0) } ?? .holdsFiles
+                return readError(for: file).map { .inaccessible($0) } ?? .otherFiles
             }
             let names = try FileReading.names(in: directory)
-            return names.allSatisfy { $0.hasPrefix(".") || $0 == "lost+found" } ? .empty : .holdsFiles
+            return names.allSatisfy { $0.hasPrefix(".") || $0 == "lost+found" } ? .empty : .otherFiles
         } catch {
             return error.cause == .system(.notFound) ? .empty : .inaccessible(error.description)
         }
@@ -139,7 +139,7 @@ package struct ControlDataReader: Sendable {
 
     /// Returns the error that prevents reading the file. A file with the wrong owner or mode is not damaged, so the
     /// member does not need to be reinitialized. This call blocks.
-    private static func obstacle(to file: FilePath) -> String? {
+    private static func readError(for file: FilePath) -> String? {
         do throws(FileError) {
             _ = try FileReading.part(of: file, from: 0, count: 1)
             return nil

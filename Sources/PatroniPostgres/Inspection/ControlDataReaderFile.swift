@@ -5,7 +5,7 @@ import PatroniWAL
 
 /// Parses the binary control file.
 enum ControlFile {
-    enum Problem: Error, Sendable, Hashable {
+    enum ParseError: Error, Sendable, Hashable {
         case file(String)
         case unknownVersion(UInt32)
         case wrongChecksum
@@ -42,7 +42,7 @@ enum ControlFile {
         .startingUp, .shutDown, .shutDownInRecovery, .shuttingDown, .inCrashRecovery, .inArchiveRecovery, .inProduction,
     ]
 
-    static func parse(_ bytes: [UInt8]) -> Result<ControlData, Problem> {
+    static func parse(_ bytes: [UInt8]) -> Result<ControlData, ParseError> {
         guard bytes.count >= 296 else { return .failure(.malformed) }
         let version = UInt32(truncatingIfNeeded: number(bytes, Offset.version, 4))
         guard let layout = layouts[version] else { return .failure(.unknownVersion(version)) }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension Inspection {
+extension ServerInspector {
     /// Returns the parameter's value and sources, or nil if PostgreSQL has no such parameter.
     func parameter(_ name: String, by deadline: Moment) async throws(SQLError) -> ParameterReading? {
         let rows = try await query(
@@ -25,16 +25,16 @@ extension Inspection {
             WHERE pg_catalog.lower(pg_catalog.split_part(c, '=', 1)) = pg_catalog.lower($1) ORDER BY 1
             """, [name], by: deadline)
         func shown(_ text: String?) -> String {
-            ParameterNumber.shown(text ?? "", type: row["vartype"] ?? "", unit: row["unit"])
+            ParameterNumber.formatted(text ?? "", type: row["vartype"] ?? "", unit: row["unit"])
         }
         let files = entries.map { ParameterReading.Entry(file: $0[0] ?? "", value: $0[1] ?? "") }
         // The agent's session overrides some settings, and those values do not apply to other clients.
-        let isOurs = ["client", "session", "user", "database", "database user"].contains(row["source"] ?? "")
-        let value = isOurs ? files.last?.value ?? shown(row["boot_val"]) : row["value"] ?? ""
+        let isSessionOverride = ["client", "session", "user", "database", "database user"].contains(row["source"] ?? "")
+        let value = isSessionOverride ? files.last?.value ?? shown(row["boot_val"]) : row["value"] ?? ""
         return ParameterReading(
             name: name, value: value, context: row["context"] ?? "",
-            source: isOurs ? (files.isEmpty ? "default" : "configuration file") : row["source"] ?? "",
-            isPendingRestart: row.bool("pending_restart"), fallback: shown(row["boot_val"]), entries: files,
-            exceptions: exceptions.map { "\($0[0] ?? ""): \($0[1] ?? "")" })
+            source: isSessionOverride ? (files.isEmpty ? "default" : "configuration file") : row["source"] ?? "",
+            isPendingRestart: row.bool("pending_restart"), defaultValue: shown(row["boot_val"]), entries: files,
+            overrides: exceptions.map { "\($0[0] ?? ""): \($0[1] ?? "")" })
     }
 }

@@ -5,7 +5,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 
-extension Inspection {
+extension ServerInspector {
     /// Queries the standby names and the flush LSN. It runs first, so a standby that later reaches this LSN has all WAL
     /// written before it (HA-182).
     private static let settings = PreparedStatement(
@@ -42,6 +42,6 @@ extension StandbyStream {
         self.init(
             name: name, isStreaming: row["state"] == "streaming", syncState: row["sync_state"] ?? "async",
             written: row.lsn("write_lsn"), flushed: row.lsn("flush_lsn"), replayed: row.lsn("replay_lsn"),
-            isStranger: row["slot"] != name.slotName && slots.contains { $0 == name.slotName })
+            isImpostor: row["slot"] != name.slotName && slots.contains { $0 == name.slotName })
     }
 }

@@ -7,7 +7,7 @@ import PatroniSupport
 
 /// Runs queries on a persistent connection to the local server. It reconnects automatically, and keeps the connection
 /// after errors that leave it usable.
-actor Inspection {
+actor ServerInspector {
     private let purpose: ConnectionPurpose
     private let time: any TimeSource
     private var settings: PostgresSettings
@@ -16,13 +16,13 @@ actor Inspection {
     private var standbyTimeline: StandbyTimeline?
     /// The newest timeline on which this replica has been observed since the postmaster started.
     private var newestTimeline: (timeline: Timeline, postmasterStart: WallTime)?
-    private var writes = WriteWatch()
+    private var stallDetector = FlushStallDetector()
     /// How long a primary's WAL has been waiting to be flushed.
-    private var waiting: Duration?
+    private var flushDelay: Duration?
     /// The reason why the server rejected the most recent login, or nil if it accepted it or did not respond.
     private(set) var refusal: LoginRefusal?
     /// The time at which the server last read its configuration files, as of the most recent status.
-    private(set) var reloaded: WallTime?
+    private(set) var lastReloadTime: WallTime?
     /// How the most recent status query failed. It is meaningful only after a status of `unresponsive`.
     private(set) var failure = StatusFailure.noResponse
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
@@ -75,8 +75,8 @@ actor Inspection {
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
-            let server = try await running(leaderTimeline: leaderTimeline, by: deadline)
-            guard let problem = await writingProblem(by: deadline) else { return .running(server) }
+            let server = try await queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
+            guard let problem = await checkWALFlush(by: deadline) else { return .running(server) }
             failure = .storageFault
             return .unresponsive(problem)
         } catch {
@@ -92,26 +92,26 @@ actor Inspection {
     }
 
     /// Runs the status query (HA-038). If the connection is lost, the query is retried once on a new connection.
-    func running(leaderTimeline: Timeline? = nil, by deadline: Moment) async throws(SQLError) -> RunningServer {
+    func queryRunningServer(leaderTimeline: Timeline? = nil, by deadline: Moment) async throws(SQLError) -> RunningServer {
         let rows: [SQLRow]
         do throws(SQLError) { rows = try await query(StatusQuery.statement, by: deadline) } catch {
             // The query is read-only, so a retry is safe. The server might just have been restarted.
             guard case .connectionLost = error else { throw error }
             rows = try await query(StatusQuery.statement, by: deadline)
         }
-        guard let answer = rows.first.flatMap(StatusQuery.Answer.init) else {
-            throw .server(ServerComplaint(sqlState: "02000", message: "the status query returned no row"))
+        guard let snapshot = rows.first.flatMap(StatusQuery.Snapshot.init) else {
+            throw .server(ServerErrorResponse(sqlState: "02000", message: "the status query returned no row"))
         }
-        var server = answer.server
-        reloaded = answer.reloaded
-        applyDelay = answer.applyDelay
-        if case .primary(let flushed) = server.recovery, let inserted = answer.inserted {
-            waiting = writes.look(flushed: flushed, inserted: inserted, at: time.now)
+        var server = snapshot.server
+        lastReloadTime = snapshot.lastReloadTime
+        applyDelay = snapshot.applyDelay
+        if case .primary(let flushed) = server.recovery, let inserted = snapshot.inserted {
+            flushDelay = stallDetector.record(flushed: flushed, inserted: inserted, at: time.now)
         } else {
-            waiting = nil
+            flushDelay = nil
         }
         if !server.isPrimary {
-            server.timeline = await standbyTimeline(answer, leaderTimeline: leaderTimeline, by: deadline)
+            server.timeline = await standbyTimeline(snapshot, leaderTimeline: leaderTimeline, by: deadline)
         } else {
             standbyTimeline = nil
         }
@@ -120,8 +120,8 @@ actor Inspection {
 
     /// Tests whether a primary with unflushed WAL can still write. Returns the problem, or nil if it can write or has
     /// nothing to flush.
-    private func writingProblem(by deadline: Moment) async -> String? {
-        guard let waiting, waiting >= WriteWatch.patience else { return nil }
+    private func checkWALFlush(by deadline: Moment) async -> String? {
+        guard let flushDelay, flushDelay >= FlushStallDetector.threshold else { return nil }
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // This write uses a local commit, because it tests storage and not replication.
@@ -129,11 +129,11 @@ actor Inspection {
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')", by: deadline)
             await connection.close()
-            writes.wasHarmless()
+            stallDetector.reset()
             return nil
         } catch {
             guard case .timedOut = error else { return nil }
-            return "it answers, but nothing that it writes has reached the disk for \(waiting.wholeSeconds) s"
+            return "it answers, but nothing that it writes has reached the disk for \(flushDelay.wholeSeconds) s"
         }
     }
 
@@ -148,7 +148,7 @@ actor Inspection {
     func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await onConnection(by: deadline) { connection throws(SQLError) in
+        try await withConnection(by: deadline) { connection throws(SQLError) in
             try await connection.query(sql, parameters, by: deadline)
         }
     }
@@ -157,21 +157,21 @@ actor Inspection {
     func query(
         _ statement: PreparedStatement, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await onConnection(by: deadline) { connection throws(SQLError) in
+        try await withConnection(by: deadline) { connection throws(SQLError) in
             try await connection.query(statement, parameters, by: deadline)
         }
     }
 
-    private func onConnection(
-        by deadline: Moment, _ ask: (SQLConnection) async throws(SQLError) -> [SQLRow]
+    private func withConnection(
+        by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> [SQLRow]
     ) async throws(SQLError) -> [SQLRow] {
         // A connection from before a server restart throws `alreadyClosed` and is replaced.
         if let connection {
-            do throws(SQLError) { return try await ask(connection) } catch { if error != .wasClosed { throw error } }
+            do throws(SQLError) { return try await body(connection) } catch { if error != .alreadyClosed { throw error } }
         }
         let opened = try await login.connect(settings.localConnection(purpose), by: deadline)
         connection = opened
-        return try await ask(opened)
+        return try await body(opened)
     }
 
     // MARK: Replica timeline
@@ -179,25 +179,25 @@ actor Inspection {
     /// Returns the timeline that a replica is replaying, from IDENTIFY_SYSTEM. That needs a new connection, so it runs
     /// only if the timeline might have changed or differs from the leader's.
     private func standbyTimeline(
-        _ answer: StatusQuery.Answer, leaderTimeline: Timeline?, by deadline: Moment
+        _ snapshot: StatusQuery.Snapshot, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {
-        let start = answer.server.postmasterStart
-        if let known = standbyTimeline, known.postmasterStart == start, known.received == answer.receivedTimeline,
-            known.checkpoint == answer.checkpointTimeline,
+        let start = snapshot.server.postmasterStart
+        if let known = standbyTimeline, known.postmasterStart == start, known.received == snapshot.receivedTimeline,
+            known.checkpoint == snapshot.checkpointTimeline,
             leaderTimeline == nil || known.timeline == leaderTimeline,
-            answer.receivedTimeline == nil || answer.receivedTimeline == known.timeline
+            snapshot.receivedTimeline == nil || snapshot.receivedTimeline == known.timeline
         {
             return known.timeline
         }
         // The lookup gets at most two seconds so that it cannot make the status query time out. A fallback follows.
-        let patience = min(deadline, time.now + .seconds(2))
+        let identifyDeadline = min(deadline, time.now + .seconds(2))
         for asSuperuser in [false, true] {
             guard
                 let system = try? await ReplicationCommands.identify(
-                    settings.localReplicationConnection(asSuperuser: asSuperuser), by: patience, time: time)
+                    settings.localReplicationConnection(asSuperuser: asSuperuser), by: identifyDeadline, time: time)
             else { continue }
             standbyTimeline = StandbyTimeline(
-                timeline: system.timeline, received: answer.receivedTimeline, checkpoint: answer.checkpointTimeline,
+                timeline: system.timeline, received: snapshot.receivedTimeline, checkpoint: snapshot.checkpointTimeline,
                 postmasterStart: start)
             if let start { newestTimeline = (system.timeline, start) }
             return system.timeline
@@ -205,7 +205,7 @@ actor Inspection {
         // The latest checkpoint can precede a promotion. If its timeline alone were used, a replica that has all WAL
         // would never be promoted. Replay never returns to an older timeline while PostgreSQL is running.
         let seen = newestTimeline.flatMap { $0.postmasterStart == start ? $0.timeline : nil }
-        let newest = [answer.receivedTimeline, answer.checkpointTimeline, seen].compactMap(\.self).max()
+        let newest = [snapshot.receivedTimeline, snapshot.checkpointTimeline, seen].compactMap(\.self).max()
         if let newest, let start { newestTimeline = (newest, start) }
         return newest
     }

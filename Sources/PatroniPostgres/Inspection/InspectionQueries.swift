@@ -26,7 +26,7 @@ enum StatusQuery {
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
         """)
 
-    struct Answer {
+    struct Snapshot {
         var server: RunningServer
         /// The timeline that is being received, or nil until the WAL receiver has had a message from its upstream.
         var receivedTimeline: Timeline?
@@ -34,7 +34,7 @@ enum StatusQuery {
         /// The primary's WAL insert LSN, which includes WAL that is not yet on disk.
         var inserted: LSN?
         /// The time at which this session last read the configuration files.
-        var reloaded: WallTime?
+        var lastReloadTime: WallTime?
         /// A replica's `recovery_min_apply_delay` with its unit, or nil if replay is not delayed.
         var applyDelay: String?
 
@@ -43,7 +43,7 @@ enum StatusQuery {
             receivedTimeline = timeline("received_timeline")
             checkpointTimeline = timeline("checkpoint_timeline")
             inserted = row.lsn("inserted")
-            reloaded = row.time("reloaded")
+            lastReloadTime = row.time("reloaded")
             guard let version = row.int("version") else { return nil }
             let recovery: RunningServer.Recovery
             if row.bool("in_recovery") {

@@ -28,7 +28,7 @@ final class ServerMonitor {
     private let archiver: ArchiveManager
     private let upgrade: any UpgradeStateReporting
     private let liveness: LivenessMonitor
-    private let dataSize: DataSize
+    private let dataSize: DatabaseSizeCache
 
     /// The last successful status query, which stands in for details that are unavailable while the server rejects the agent.
     private var lastResponse: (pid: Int32, server: RunningServer)?
@@ -56,12 +56,12 @@ final class ServerMonitor {
         self.upgrade = upgrade
         exits = base.changeStream
         liveness = LivenessMonitor(time: base.time)
-        dataSize = DataSize(time: base.time)
+        dataSize = DatabaseSizeCache(time: base.time)
     }
 
     // MARK: observing
 
-    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         await controller.adoptRunningServer(by: deadline)
         let directory = await inspectDataDirectory(by: deadline)
         // A server that might be running is never reported as stopped.
@@ -75,15 +75,15 @@ final class ServerMonitor {
         if let running = status.running {
             instance.recordVersion(of: running)
             if running.refusal == nil {
-                restarts.refreshIfReloaded(at: await connections.status.reloaded)
+                restarts.refreshIfReloaded(at: await connections.status.lastReloadTime)
                 await configuration.reconcileIfDeferred(by: deadline)
             }
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
-        var observation = ServerLook(
+        var observation = ServerObservation(
             directory: directory, status: status, slots: slots.positions, missingSlots: slots.missingSlots,
             pendingRestart: restarts.pending.json ?? [:],
-            beginning: await timelineStart(of: status.running, by: deadline),
+            timelineOrigin: await timelineStart(of: status.running, by: deadline),
             connectAddress: connections.runningAddress?.connectAddress, convertedDatabase: upgrade.convertedCluster)
         observation.hasRetiredCopy = upgrade.hasRetiredCopy
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
@@ -98,7 +98,7 @@ final class ServerMonitor {
         if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
         if mightHaveStrayProcesses, tracker.postmaster == nil {
             let directory = instance.settings.dataDirectory
-            if let stray = await StrayProgram.find(workingOn: directory, instance.programs, by: deadline) {
+            if let stray = await OrphanedTool.find(workingOn: directory, instance.programs, by: deadline) {
                 return .inaccessible(stray.description)
             }
             mightHaveStrayProcesses = false
@@ -116,11 +116,11 @@ final class ServerMonitor {
             return response
         }
         guard let refusal = await connections.status.refusal else { return response }
-        let fallback = ServerWithoutLogin(
+        let fallback = FallbackStatusProbe(
             settings: connections.settings, reader: instance.controlData, postmaster: postmaster,
-            version: instance.version ?? 130_000, last: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
+            version: instance.version ?? 130_000, lastStatus: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
         )
-        if let server = await fallback.look(refusal, by: deadline, time: time) {
+        if let server = await fallback.observe(refusal, by: deadline, time: time) {
             await configuration.restoreAccessFilesOnce()
             return .running(server)
         }
@@ -168,7 +168,7 @@ final class ServerMonitor {
         return await liveness.check(postmaster, by: deadline) { [connection = connections.status, time] deadline in
             // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
             async let existing = try? connection.query(StatusQuery.statement, by: deadline)
-            let new = try? await SQLConnection.ask(parameters, StatusQuery.statement.sql, by: deadline, time: time)
+            let new = try? await SQLConnection.queryOnce(parameters, StatusQuery.statement.sql, by: deadline, time: time)
             return await existing != nil || new != nil
         }
     }
@@ -178,11 +178,11 @@ final class ServerMonitor {
         await liveness.record(await connections.status.failure, of: postmaster)
     }
 
-    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+    func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard tracker.isRunning,
-            var report = await WriteTrial(settings: connections.settings, time: time).report(kind, by: deadline)
+            var report = await WriteProbe(settings: connections.settings, time: time).report(kind, by: deadline)
         else { return nil }
-        if report.outcome == .written { report.dataSize = await dataSize.newest(connections.settings) }
+        if report.outcome == .written { report.dataSize = await dataSize.currentSize(connections.settings) }
         return report
     }
 

@@ -9,7 +9,7 @@ import PatroniSupport
 /// Observes a server without a SQL connection. Replication connections often still work, because they have their own
 /// users, addresses and pg_hba.conf lines. A primary can be identified without one, but a replica with an unknown LSN
 /// cannot be compared with other members.
-struct ServerWithoutLogin: Sendable {
+struct FallbackStatusProbe: Sendable {
     /// The settings with which the running server is reachable.
     var settings: PostgresSettings
     var reader: ControlDataReader
@@ -17,30 +17,30 @@ struct ServerWithoutLogin: Sendable {
     /// The version in `server_version_num` format.
     var version: Int
     /// The last status that the same postmaster reported while it accepted the agent's login.
-    var last: RunningServer?
+    var lastStatus: RunningServer?
 
     /// Returns the server's status, or nil if it is not accepting connections or is a replica with an unknown LSN.
-    func look(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
+    func observe(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
         guard await postmaster.status(by: deadline) == .ready, let control = try? await reader.read(by: deadline) else {
             return nil
         }
         // The control file reaches one of these states before the server accepts its first connection.
         guard control.state == .inProduction || control.state == .inArchiveRecovery else { return nil }
         let isPrimary = control.state == .inProduction
-        let known = last?.isPrimary == isPrimary ? last : nil
+        let known = lastStatus?.isPrimary == isPrimary ? lastStatus : nil
         var identity = await identify(by: min(deadline, time.now + .milliseconds(500)), time)
         // A different system identifier means that the connection reached another server.
         if identity?.systemIdentifier != control.systemIdentifier { identity = nil }
         if identity == nil, !isPrimary { return nil }
         let processes = await postmaster.children()
         let position =
-            identity?.position
-            ?? processes.compactMap(\.sentPosition).reduce(
+            identity?.lsn
+            ?? processes.compactMap(\.sentLSN).reduce(
                 max(known?.position ?? .zero, control.checkpoint ?? .zero), max)
         var server = RunningServer(
             recovery: .primary(position: position),
             timeline: identity?.timeline ?? known?.timeline ?? control.newestTimeline, version: version,
-            postmasterStart: last?.postmasterStart)
+            postmasterStart: lastStatus?.postmasterStart)
         if !isPrimary {
             let replayed = max(known?.standby?.replayed ?? .zero, control.minimumRecoveryEnd ?? .zero)
             server.recovery = .standby(

@@ -11,7 +11,7 @@ import SystemPackage
 actor UnreplayedWAL {
     private let directory: FilePath
     private let time: any TimeSource
-    private var scan: (postmasterStart: WallTime?, end: PendingAnswer<LSN>)?
+    private var scan: (postmasterStart: WallTime?, end: PendingValue<LSN>)?
 
     init(dataDirectory: FilePath, time: any TimeSource) {
         directory = dataDirectory.appending("pg_wal")
@@ -31,15 +31,15 @@ actor UnreplayedWAL {
         return .running(server)
     }
 
-    private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingAnswer<LSN> {
+    private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingValue<LSN> {
         // Without the start time, a completed scan might belong to an earlier postmaster.
-        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.given == nil {
+        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.resolvedValue == nil {
             return scan.end
         }
-        let end = PendingAnswer<LSN>()
+        let end = PendingValue<LSN>()
         scan = (postmasterStart, end)
         Task { [directory] in
-            end.give(await offPool { Self.findEnd(in: directory, from: position, on: timeline) ?? position })
+            end.resolve(await offPool { Self.findEnd(in: directory, from: position, on: timeline) ?? position })
         }
         return end
     }
@@ -50,21 +50,21 @@ actor UnreplayedWAL {
         var candidates = [(timeline: timeline, start: position)]
         // The receiver might have followed timeline switches that replay has not reached.
         if let newest = HistoryFile.newest(in: directory),
-            let place = newest.history.rows.firstIndex(where: { $0.timeline == timeline && $0.switchpoint >= position })
+            let index = newest.history.rows.firstIndex(where: { $0.timeline == timeline && $0.switchpoint >= position })
         {
-            let rows = newest.history.rows[place...]
+            let rows = newest.history.rows[index...]
             let later = rows.dropFirst().map(\.timeline) + [newest.timeline]
             candidates += zip(later, rows).map { (timeline: $0, start: $1.switchpoint) }
         }
         for (timeline, start) in candidates.reversed() {
-            guard let wal = try? WALFolder(directory, timelines: [timeline]) else { return nil }
+            guard let wal = try? WALDirectory(directory, timelines: [timeline]) else { return nil }
             if let end = findEnd(in: wal, from: start) { return end }
         }
         return nil
     }
 
     /// The receiver syncs each segment before it opens the next one, so only the last one can have a gap.
-    private static func findEnd(in wal: WALFolder, from position: LSN) -> LSN? {
+    private static func findEnd(in wal: WALDirectory, from position: LSN) -> LSN? {
         let first = wal.segment(of: position)
         var last = first
         while wal.isInUse(last + 1) { last += 1 }

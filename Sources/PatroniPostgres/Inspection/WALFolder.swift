@@ -5,24 +5,24 @@ import PatroniPlatform
 import PatroniWAL
 import SystemPackage
 
-package struct WALFolder: WALSource, Sendable {
+package struct WALDirectory: WALSource, Sendable {
     package let path: FilePath
     package let header: WALFileHeader
     /// The server's timeline and its ancestors, newest first. The first segment of a timeline begins with a copy of its
     /// parent's segment.
     private let timelines: [Timeline]
 
-    package init(_ path: FilePath, timelines: [Timeline]) throws(WALProblem) {
+    package init(_ path: FilePath, timelines: [Timeline]) throws(WALReadError) {
         self.path = path
         self.timelines = timelines
-        var problem = WALProblem.noWAL
+        var problem = WALReadError.noWAL
         let files = ((try? FileReading.names(in: path)) ?? []).filter {
-            $0.utf8.count == 24 && WalArchiving.isSegment($0)
+            $0.utf8.count == 24 && OfflineWALArchiver.isSegment($0)
         }
         for file in files {
             // Preallocated segments have no valid header.
             let first = (try? FileReading.part(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
-            do throws(WALProblem) {
+            do throws(WALReadError) {
                 header = try WALFileHeader(first)
                 return
             } catch { if problem == .noWAL { problem = error } }
@@ -37,8 +37,8 @@ package struct WALFolder: WALSource, Sendable {
 
     /// Returns the name of the segment's file, or nil if it does not exist.
     package func file(of segment: UInt64) -> String? {
-        let piece = WALPiece(start: start(of: segment), count: 0)
-        return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first {
+        let piece = WALRange(start: start(of: segment), count: 0)
+        return timelines.lazy.map { piece.fileName($0, segment: segmentSize) }.first {
             FileReading.exists(path.appending($0))
         }
     }

@@ -27,7 +27,7 @@ extension ActivitySample {
     init(postmaster: Int32, walDirectory: FilePath, at: Moment) {
         self.init(at: at, processes: [:], segments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
-        for name in (try? FileReading.names(in: walDirectory)) ?? [] where WalArchiving.isSegment(name) {
+        for name in (try? FileReading.names(in: walDirectory)) ?? [] where OfflineWALArchiver.isSegment(name) {
             segments[name] = FileStamp(walDirectory.appending(name))
         }
     }

@@ -21,12 +21,12 @@ actor LivenessMonitor {
     private static let slowLoginLimit: Duration = .seconds(15)
     /// How long evidence of activity stays current. This is less than the shortest timeout of the rule that kills a
     /// primary.
-    private static let recent: Duration = .seconds(4)
+    private static let evidenceLifetime: Duration = .seconds(4)
 
     private let time: any TimeSource
     private var outage: Outage?
     /// The sample in progress. There is at most one, so that a hung volume blocks only one thread.
-    private var sampling: PendingAnswer<Void>?
+    private var sampling: PendingValue<Void>?
 
     init(time: any TimeSource) { self.time = time }
 
@@ -48,21 +48,21 @@ actor LivenessMonitor {
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
     ) async -> Liveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
-        if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.recent { return outage?.liveness ?? .noSign }
+        if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.evidenceLifetime { return outage?.liveness ?? .noSign }
         // The query is skipped if storage has failed, because the server still responds from memory. It is also skipped
         // if the postmaster is suspended, because waiting would delay the failover.
-        let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isFrozen == true } ?? false
+        let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isSuspended == true } ?? false
         let skipsQuery = isStopped || outage?.failure == .storageFault
         let hasAnswered = skipsQuery ? false : await query(time.now + (deadline - time.now) / 4)
         let isSampled = await startSample()?.value(by: deadline, time: time) != nil
-        if hasAnswered, isSampled { outage?.liveness = .seen(.queryAnswered, at: time.now) }
+        if hasAnswered, isSampled { outage?.liveness = .seen(.querySucceeded, at: time.now) }
         return outage?.liveness ?? .noSign
     }
 
     @discardableResult
-    private func startSample() -> PendingAnswer<Void>? {
+    private func startSample() -> PendingValue<Void>? {
         guard sampling == nil, let postmaster = outage?.postmaster else { return sampling }
-        let done = PendingAnswer<Void>()
+        let done = PendingValue<Void>()
         sampling = done
         Task { [time] in
             let sample = await offPool {
@@ -72,7 +72,7 @@ actor LivenessMonitor {
             }
             add(sample)
             sampling = nil
-            done.give(())
+            done.resolve(())
         }
         return done
     }

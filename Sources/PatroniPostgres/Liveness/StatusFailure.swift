@@ -10,7 +10,7 @@ enum StatusFailure: Sendable, Hashable {
 
     init(_ error: SQLError) {
         switch error {
-        case .server(let complaint): self.init(sqlState: complaint.sqlState)
+        case .server(let response): self.init(sqlState: response.sqlState)
         case .cannotConnect(.denied(let sqlState), _): self.init(sqlState: sqlState)
         case .cannotConnect, .timedOut, .connectionLost, .cancelled: self = .noResponse
         }

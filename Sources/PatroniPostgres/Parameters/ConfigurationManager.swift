@@ -14,7 +14,7 @@ final class ConfigurationManager {
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
-    private let scripts: Scripts
+    private let scripts: ScriptRunner
     private let time: any TimeSource
     private let log: Logger
     private let restarts: PendingRestartTracker
@@ -40,11 +40,11 @@ final class ConfigurationManager {
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
         let previous = instance.settings
         let isUnchanged = settings == previous && cluster.useSlots == instance.cluster.useSlots
-        let address = connections.settings.place
+        let address = connections.settings.listenSettings
         instance.update(settings, cluster: cluster)
         // A running server keeps its port and sockets until it is restarted.
         await connections.reconfigure(
-            runningAddress: tracker.isRunning && address.isElsewhere(than: settings.place) ? address : nil)
+            runningAddress: tracker.isRunning && address.listensDifferently(from: settings.listenSettings) ? address : nil)
         apiReader.resetBackoff()
         await scripts.update(settings)
         let hasNewAccessRules = previous.hba != settings.hba || previous.ident != settings.ident
@@ -62,11 +62,11 @@ final class ConfigurationManager {
         else { return }
         let desired = writer.desiredParameters(server)
         do throws(SQLError) {
-            let names = ParameterDifference.names(wanted: desired, previous: writer.written)
+            let names = ParameterDifference.names(desired: desired, previous: writer.written)
             let deadline = time.now + .seconds(3)
             let connection = try await connections.maintenanceConnection(by: deadline)
             let running = try await RunningSettings.read(names, connection, by: deadline)
-            let difference = ParameterDifference(wanted: desired, previous: writer.written, running: running)
+            let difference = ParameterDifference(desired: desired, previous: writer.written, running: running)
             for message in difference.messages { log.info("\(message)") }
             restarts.replace(with: difference.pendingRestart)
             guard difference.needsReload || force else { return }

@@ -48,7 +48,7 @@ package final class ConfigurationWriter {
     // MARK: desired contents
 
     func desiredParameters(_ server: LocalServer) -> Parameters {
-        ServerParameters.wanted(server, synchronous: synchronousNames)
+        ServerParameters.desired(server, synchronous: synchronousNames)
     }
 
     /// Returns the parameters in the files. On a replica they can be higher than the configured values (CFG-250).
@@ -91,7 +91,7 @@ package final class ConfigurationWriter {
     // MARK: writing
 
     /// Writes the files without reloading the server.
-    func write(_ configuration: WantedConfiguration, _ server: LocalServer) async throws(JobFailure) {
+    func write(_ configuration: DesiredConfiguration, _ server: LocalServer) async throws(JobFailure) {
         var desired = configuration
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
         // A point-in-time recovery that an operator started manually must be able to finish.
@@ -108,7 +108,7 @@ package final class ConfigurationWriter {
     func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
         // The recovery settings of an adopted replica are unknown until the next cycle compares and writes them.
         if await ServerConfiguration(server).hasStandbySignal(), recovery == nil { return }
-        let desired = WantedConfiguration(parameters: parameters, recovery: recovery)
+        let desired = DesiredConfiguration(parameters: parameters, recovery: recovery)
         do throws(JobFailure) { try await write(desired, server) } catch {
             log.error("the new settings could not be written: \(error)")
             return
@@ -122,7 +122,7 @@ package final class ConfigurationWriter {
         let recovery = recoverySettings(for: upstream, server)
         // The parameters that were read from an adopted server lack every change that is pending a restart.
         if isAdopted { written = Parameters() }
-        var desired = WantedConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
+        var desired = DesiredConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
         desired.keepsExistingRecovery = false
         try await write(desired, server)
         try tracker.reload()
@@ -135,7 +135,7 @@ package final class ConfigurationWriter {
             return
         }
         do throws(FileError) {
-            guard try await ServerConfiguration(server).applyAccess(desiredParameters(server)) else { return }
+            guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else { return }
         } catch { return log.error("who may connect could not be written: \(error)") }
         do throws(PostmasterError) { try postmaster.reload() } catch { return log.error("\(error)") }
         log.info("pg_hba.conf and pg_ident.conf were not as configured: written and loaded without a login")
@@ -161,7 +161,7 @@ package final class ConfigurationWriter {
         let parameters = await effectiveParameters(server)
         let commands = [parameters["restore_command"], recovery.parameters["restore_command"]]
         guard commands.contains(where: { $0?.isEmpty == false }) else { return nil }
-        var withoutArchive = WantedConfiguration(parameters: parameters, recovery: recovery)
+        var withoutArchive = DesiredConfiguration(parameters: parameters, recovery: recovery)
         withoutArchive.parameters["restore_command"] = ""
         withoutArchive.recovery?.parameters["restore_command"] = ""
         log.warning(
@@ -178,7 +178,7 @@ package final class ConfigurationWriter {
     /// Writes `parameters` on the promoted server, so that its next recovery uses `restore_command` again.
     func enableRestoreCommand(_ parameters: Parameters) async {
         do throws(JobFailure) {
-            try await write(WantedConfiguration(parameters: parameters), try await instance.server())
+            try await write(DesiredConfiguration(parameters: parameters), try await instance.server())
             try? tracker.reload()
         } catch { log.warning("restore_command could not be written again: \(error)") }
     }
@@ -187,7 +187,7 @@ package final class ConfigurationWriter {
     /// runs the `postgres` binary.
     private func parameterNames() async -> Set<String> {
         if let cachedParameterNames { return cachedParameterNames }
-        let names = await ConfiguredValues.known(instance.programs, by: time.now + .seconds(10))
+        let names = await ConfiguredValues.supportedSettings(instance.programs, by: time.now + .seconds(10))
         cachedParameterNames = names
         return names
     }
@@ -220,7 +220,7 @@ package final class ConfigurationWriter {
         written = parameters
         let key = Self.synchronousNamesParameter
         guard let names = parameters[key], !names.isEmpty else { return }
-        if names != ServerParameters.wanted(server)[key] { synchronousNames = .managed(names) }
+        if names != ServerParameters.desired(server)[key] { synchronousNames = .managed(names) }
     }
 
     /// Records that the running server already uses `settings`.

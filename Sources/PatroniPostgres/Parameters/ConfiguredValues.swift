@@ -5,7 +5,7 @@ import PatroniSupport
 import SystemPackage
 
 /// The method by which WAL segments are archived.
-enum WalArchive: Sendable, Hashable {
+enum ArchiveMethod: Sendable, Hashable {
     case off
     case command(String)
     /// Archiving is on without an `archive_command`. It uses `archive_library`, which requires a running server, or is
@@ -28,7 +28,7 @@ package struct ConfiguredValues: Sendable {
     }
 
     /// Returns the archive method. The query can be slow on a busy host.
-    func archive(by deadline: Moment) async -> WalArchive {
+    func archive(by deadline: Moment) async -> ArchiveMethod {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }
         guard let command = await value("archive_command", by: deadline) else { return .unknown }
@@ -42,7 +42,7 @@ package struct ConfiguredValues: Sendable {
 
     /// Returns the lower-case names of all settings that this PostgreSQL supports, or an empty set on failure.
     /// ``ServerConfiguration`` needs them because the built-in rules might not cover a newer or custom build.
-    package static func known(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
+    package static func supportedSettings(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
         let result = try? await programs.run(
             .postgres, ["--describe-config"], output: .captured(limit: 1 << 20), by: deadline)
         guard let result, result.isSuccess else { return [] }

@@ -27,7 +27,7 @@ struct BaseUnit: Sendable, Equatable {
     }
 
     /// Formats a value in the largest unit in which it is a whole number. The special values 0 and -1 get no unit.
-    func show(_ value: Double) -> String {
+    func format(_ value: Double) -> String {
         guard value > 0 else { return ParameterNumber.plain(value) }
         let total = value * size
         let fitting = unit.family.first { candidate in
@@ -56,10 +56,10 @@ package enum ParameterNumber {
     }
 
     /// Formats a number from pg_settings with its unit for display (CFG-277).
-    static func shown(_ text: String, type: String, unit: String?) -> String {
+    static func formatted(_ text: String, type: String, unit: String?) -> String {
         guard type == "integer" || type == "real", let base = unit.flatMap(BaseUnit.init), let value = Double(text)
         else { return text }
-        return base.show(value)
+        return base.format(value)
     }
 
     static func plain(_ value: Double) -> String {

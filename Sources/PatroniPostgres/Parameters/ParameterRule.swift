@@ -74,10 +74,10 @@ extension ParameterRule {
         switch kind {
         case .text: return .accepted(value)
         case .bool:
-            return ParameterText.truth(value) == nil
+            return ParameterText.boolean(value) == nil
                 ? .dropped(warning: "removing \(name) = '\(value)': it is on or off") : .accepted(value)
         case .boolOrWord(let words):
-            return ParameterText.truth(value) == nil && !words.contains(value.lowercased())
+            return ParameterText.boolean(value) == nil && !words.contains(value.lowercased())
                 ? .dropped(warning: "removing \(name) = '\(value)': it is on, off or \(Self.list(words))")
                 : .accepted(value)
         case .enumeration(let words):

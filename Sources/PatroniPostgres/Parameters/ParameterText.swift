@@ -5,14 +5,14 @@ import PatroniSupport
 
 enum ParameterText {
     /// Parses a Boolean as leniently as Patroni does. Returns nil if the text is not a Boolean.
-    static func truth(_ text: String) -> Bool? { Tags.truth(.string(text)) }
+    static func boolean(_ text: String) -> Bool? { Tags.parseBoolean(.string(text)) }
 
     /// Returns whether two values are equivalent. `type` and `unit` are the `vartype` and `unit` columns of
     /// pg_settings.
     static func areEqual(_ left: String, _ right: String, type: String, unit: String?) -> Bool {
         switch type {
         case "bool":
-            guard let left = truth(left), let right = truth(right) else { return false }
+            guard let left = boolean(left), let right = boolean(right) else { return false }
             return left == right
         case "integer":
             guard let left = ParameterNumber.integer(left, unit: unit),

@@ -41,7 +41,7 @@ struct RunningParameter: Sendable, Hashable {
     var sourceFile: String?
 
     var needsRestart: Bool { context == "postmaster" }
-    var shown: String { ParameterNumber.shown(setting, type: type, unit: unit) }
+    var displayValue: String { ParameterNumber.formatted(setting, type: type, unit: unit) }
 }
 
 /// The changes that a configuration reload would make to the running server (CFG-275 to CFG-282).
@@ -55,8 +55,8 @@ struct ParameterDifference: Sendable, Hashable {
     var messages: [String] = []
 
     /// Returns the setting names to query in pg_settings.
-    static func names(wanted: Parameters, previous: Parameters) -> [String] {
-        var names = Set((wanted.names + previous.names).map { $0.lowercased() }.filter(isCompared))
+    static func names(desired: Parameters, previous: Parameters) -> [String] {
+        var names = Set((desired.names + previous.names).map { $0.lowercased() }.filter(isCompared))
         if names.contains("wal_buffers") { names.formUnion(["shared_buffers", "wal_segment_size", "wal_block_size"]) }
         return names.sorted()
     }
@@ -68,25 +68,25 @@ struct ParameterDifference: Sendable, Hashable {
     }
 
     /// Compares the desired and the previously written parameters with those of the running server.
-    init(wanted: Parameters, previous: Parameters, running: [RunningParameter]) {
+    init(desired: Parameters, previous: Parameters, running: [RunningParameter]) {
         let rows = Dictionary(running.map { ($0.name.lowercased(), $0) }, uniquingKeysWith: { first, _ in first })
-        for (name, value) in wanted.sorted where Self.isCompared(name) {
+        for (name, value) in desired.sorted where Self.isCompared(name) {
             if let row = rows[name.lowercased()] {
                 compare(row, with: value, previous: previous[name], rows)
             } else if name.contains(".") {
-                if previous[name] != value { change(name, from: previous[name], to: value) }
+                if previous[name] != value { recordChange(name, from: previous[name], to: value) }
             } else {
                 unknown.append(name)
                 messages.append("Removing invalid parameter `\(name)` from postgresql.parameters")
             }
         }
-        for name in previous.names.sorted() where Self.isCompared(name) && wanted[name] == nil {
+        for name in previous.names.sorted() where Self.isCompared(name) && desired[name] == nil {
             if let row = rows[name.lowercased()] {
                 guard row.context != "internal" else { continue }
                 needsReload = true
                 record(row, newValue: nil)
             } else if name.contains(".") {
-                change(name, from: previous[name], to: nil)
+                recordChange(name, from: previous[name], to: nil)
             }
         }
     }
@@ -106,27 +106,27 @@ struct ParameterDifference: Sendable, Hashable {
             !ParameterText.areEqual(row.setting, previous, type: row.type, unit: row.unit)
         {
             // The setting was reverted to its running value, so the file must be rewritten.
-            change(row.name, from: previous, to: value)
+            recordChange(row.name, from: previous, to: value)
         }
     }
 
     private mutating func record(_ row: RunningParameter, newValue: String?) {
-        let new = newValue.map { Self.shown($0, row) } ?? ""
-        if row.needsRestart { pendingRestart[row.name] = ParameterChange(oldValue: row.shown, newValue: new) }
+        let new = newValue.map { Self.formatted($0, row) } ?? ""
+        if row.needsRestart { pendingRestart[row.name] = ParameterChange(oldValue: row.displayValue, newValue: new) }
         messages.append(
-            "Changed \(row.name) from '\(row.shown)' to '\(newValue ?? "None")'"
+            "Changed \(row.name) from '\(row.displayValue)' to '\(newValue ?? "None")'"
                 + (row.needsRestart ? " (restart might be required)" : ""))
     }
 
-    private mutating func change(_ name: String, from old: String?, to new: String?) {
+    private mutating func recordChange(_ name: String, from old: String?, to new: String?) {
         needsReload = true
         messages.append("Changed \(name) from '\(old ?? "None")' to '\(new ?? "None")'")
     }
 
     /// Formats a configured value in the same units as a running value.
-    private static func shown(_ value: String, _ row: RunningParameter) -> String {
+    private static func formatted(_ value: String, _ row: RunningParameter) -> String {
         guard let number = ParameterNumber.real(value, unit: row.unit) else { return value }
-        return ParameterNumber.shown(ParameterNumber.plain(number), type: row.type, unit: row.unit)
+        return ParameterNumber.formatted(ParameterNumber.plain(number), type: row.type, unit: row.unit)
     }
 
     /// Resolves `wal_buffers`. The value -1 means 1/32 of `shared_buffers`, but at least 8 pages and at most one

@@ -13,7 +13,7 @@ enum RunningSettings {
             """
             SELECT name, setting, unit, vartype, context, sourcefile FROM pg_catalog.pg_settings
             WHERE pg_catalog.lower(name) = ANY($1::text[])
-            """, [array(names.map { $0.lowercased() })], by: deadline)
+            """, [arrayLiteral(names.map { $0.lowercased() })], by: deadline)
         return rows.map { row in
             RunningParameter(
                 name: row[0] ?? "", setting: row[1] ?? "", unit: row[2], type: row[3] ?? "string",
@@ -25,7 +25,7 @@ enum RunningSettings {
     static func recovery(
         _ configuration: ServerConfiguration, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> RunningRecovery {
-        let parameters = try await read(RecoveryConfiguration.compared, connection, by: deadline)
+        let parameters = try await read(RecoveryConfiguration.comparedSettings, connection, by: deadline)
         let rows = try await connection.query(
             "SELECT conninfo, slot_name FROM pg_catalog.pg_stat_wal_receiver WHERE conninfo IS NOT NULL", by: deadline)
         let receiver = rows.first.flatMap { row in
@@ -51,7 +51,7 @@ enum RunningSettings {
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
-            """, [server.files.configuration.string, array(ServerParameters.onCommandLine)], by: deadline)
+            """, [server.files.configuration.string, arrayLiteral(ServerParameters.commandLineNames)], by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
             .filter { !ParameterRules.isRecovery($0) }
     }
@@ -72,7 +72,7 @@ enum RunningSettings {
             let new = await values.value(name, by: deadline)
             let change = ParameterChange(
                 oldValue: row[1] ?? "",
-                newValue: new.map { ParameterNumber.shown($0, type: row[3] ?? "", unit: row[2]) } ?? "?")
+                newValue: new.map { ParameterNumber.formatted($0, type: row[3] ?? "", unit: row[2]) } ?? "?")
             // PostgreSQL still reports a pending restart after a change was reverted by removing the setting from the
             // file.
             if change.oldValue != change.newValue { pending[name] = change }
@@ -80,7 +80,7 @@ enum RunningSettings {
         return pending
     }
 
-    private static func array(_ texts: [String]) -> String {
+    private static func arrayLiteral(_ texts: [String]) -> String {
         let quoted = texts.map { text in
             "\"" + text.escaping(["\\": "\\\\", "\"": "\\\""]) + "\""
         }

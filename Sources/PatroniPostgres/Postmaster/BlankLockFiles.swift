@@ -28,7 +28,7 @@ struct BlankLockFiles: Sendable {
         // Cancellation shortens the sleep.
         guard time.now >= settled else { return [] }
         return await offPool { () -> [FilePath] in
-            guard PidOwner.search(dataDirectory) == .nobody else { return [] }
+            guard PidOwner.search(dataDirectory) == .noProcess else { return [] }
             return blank.filter { FileStamp($0.path) == $0.stamp && Self.isBlank($0.path) }.map(\.path)
                 .filter { (try? DurableFile.remove($0)) != nil }
         }

@@ -14,31 +14,31 @@ extension Postmaster {
     func hasRunningProcesses() async -> Bool {
         let pid = pid
         return await offPool { () -> Bool in
-            ProcessTable.all().contains { ($0.pid == pid || $0.parent == pid) && $0.isAlive && !$0.isFrozen }
+            ProcessTable.all().contains { ($0.pid == pid || $0.parent == pid) && $0.isAlive && !$0.isSuspended }
         }
     }
 
     /// Suspends every process with SIGSTOP. The postmaster is suspended first, so that it cannot start new processes.
-    package func hold(time: any TimeSource = SystemTime()) async {
+    package func suspend(time: any TimeSource = SystemTime()) async {
         _ = try? process.send(SIGSTOP)
-        await tellChildren(SIGSTOP, before: nil, time)
+        await signalChildren(SIGSTOP, before: nil, time)
         let process = process
         await offPool {
             // Only suspended processes are blocked, because a process that is still in a system call might have a write
             // that must not fail.
             let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
-            for entry in entries where entry.isFrozen { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
+            for entry in entries where entry.isSuspended { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
         }
     }
 
     /// Resumes all processes, the postmaster last. If `end` passes first, this suspends them again and returns false.
-    package func goOn(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
+    package func resume(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
         if let end, time.now >= end { return false }
         // The postmaster is unblocked first, so that no new child inherits the block.
         process.setFileWritesBlocked(false)
-        await tellChildren(SIGCONT, before: end, time)
+        await signalChildren(SIGCONT, before: end, time)
         if let end, time.now >= end {
-            await hold(time: time)
+            await suspend(time: time)
             return false
         }
         _ = try? process.send(SIGCONT)
@@ -46,22 +46,22 @@ extension Postmaster {
     }
 
     /// Signals the children repeatedly until all have changed state, because signal delivery is asynchronous.
-    private func tellChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
+    private func signalChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
         let pid = pid
         for _ in 0..<20 {
-            let areAllTold = await offPool { () -> Bool in
+            let isComplete = await offPool { () -> Bool in
                 let children = ProcessTable.children(of: pid)
                 if signal == SIGCONT {
                     for child in children { ProcessHandle(pid: child.pid)?.setFileWritesBlocked(false) }
                 }
-                let others = children.filter { $0.isFrozen != (signal == SIGSTOP) }
+                let others = children.filter { $0.isSuspended != (signal == SIGSTOP) }
                 for child in others {
                     if let end, time.now >= end { return true }
                     _ = try? ProcessHandle(pid: child.pid)?.send(signal)
                 }
                 return others.isEmpty
             }
-            if areAllTold { break }
+            if isComplete { break }
             await time.sleep(until: time.now + .microseconds(500))
         }
     }

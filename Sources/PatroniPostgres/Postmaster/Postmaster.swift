@@ -76,18 +76,18 @@ package struct Postmaster: Sendable {
         time: any TimeSource = SystemTime()
     ) async throws(PostmasterError) -> Postmaster {
         let words = programs.prefix + [programs.path(.postgres)] + launch.arguments
-        let permission = Permission.current
+        let permission = JobToken.current
         let process = try await offPool { () throws(PostmasterError) -> ProcessHandle in
-            guard let executable = Machine.findProgram(words[0]) else {
+            guard let executable = SystemInfo.findExecutable(words[0]) else {
                 throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
             }
             let (directory, name) = (launch.dataDirectory, programs.serverName)
             switch PostmasterFile.read(directory)?.owner(in: directory, programName: name) {
             case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
-            case .unclear(let why): throw PostmasterError("PostgreSQL was not started: \(why)")
-            case .nobody, .stranger, nil: break
+            case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
+            case .noProcess, .unrelated, nil: break
             }
-            let environment = launch.cleanEnvironment.merging(ignoringStalePid(in: directory, programName: name)) { $1 }
+            let environment = launch.cleanEnvironment.merging(stalePIDEnvironment(in: directory, programName: name)) { $1 }
             if let refusal = permission.refusal(at: time.now, asPrimary: asPrimary) {
                 throw PostmasterError("PostgreSQL was not started: \(refusal)")
             }
@@ -107,13 +107,13 @@ package struct Postmaster: Sendable {
     /// Removing the file would race with concurrent starts, so `PG_GRANDPARENT_PID` makes PostgreSQL ignore the PID
     /// instead. It is never set for a process that is or might be running in the data directory, so PostgreSQL's own
     /// lock still applies to those.
-    static func ignoringStalePid(in dataDirectory: FilePath, programName: String) -> [String: String] {
+    static func stalePIDEnvironment(in dataDirectory: FilePath, programName: String) -> [String: String] {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]
         }
         switch file.owner(in: dataDirectory, programName: programName) {
-        case .nobody, .stranger(isElsewhere: true): return ["PG_GRANDPARENT_PID": String(entry.pid)]
-        case .postmaster, .stranger(isElsewhere: false), .unclear: return [:]
+        case .noProcess, .unrelated(isElsewhere: true): return ["PG_GRANDPARENT_PID": String(entry.pid)]
+        case .postmaster, .unrelated(isElsewhere: false), .inconclusive: return [:]
         }
     }
 
@@ -129,8 +129,8 @@ package struct Postmaster: Sendable {
             case .ready, .standby: return .ready
             case .starting, .stopping, nil: break
             }
-            let isUnwanted = Permission.current.refusal(at: time.now, asPrimary: asPrimary) != nil
-            if time.now >= deadline || Task.isCancelled || isUnwanted { return .stillStarting }
+            let isRevoked = JobToken.current.refusal(at: time.now, asPrimary: asPrimary) != nil
+            if time.now >= deadline || Task.isCancelled || isRevoked { return .stillStarting }
             // The wait ends early if the process exits.
             _ = await process.waitForExit(by: min(deadline, time.now + .milliseconds(15)), time: time)
         }
@@ -142,10 +142,10 @@ package struct Postmaster: Sendable {
         return status == .ready || status == .standby
     }
 
-    func status(by deadline: Moment) async -> PostmasterFile.Status? { await file(by: deadline)?.status }
+    func status(by deadline: Moment) async -> PostmasterFile.Status? { await pidFile(by: deadline)?.status }
 
     /// Returns the contents of postmaster.pid if the file belongs to this postmaster.
-    func file(by deadline: Moment) async -> PostmasterFile? {
+    func pidFile(by deadline: Moment) async -> PostmasterFile? {
         let file = await offPool(by: deadline) { PostmasterFile.read(dataDirectory) } ?? nil
         return file?.pid == pid ? file : nil
     }

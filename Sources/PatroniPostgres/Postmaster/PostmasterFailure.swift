@@ -16,12 +16,12 @@ struct PostmasterFailure: Sendable {
     let version: Int
     /// The result of ``logListStamp(in:)`` before the start, or nil if the server is known to have started its logging
     /// collector.
-    let formerList: FileStamp?
+    let previousLogList: FileStamp?
     /// The postmaster's output if there is no logging collector. It is readable only if it is a regular file.
     var sharedOutput: FilePath = "/proc/self/fd/2"
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
-    static func logList(in dataDirectory: FilePath) async -> FileStamp? {
+    static func logListStamp(in dataDirectory: FilePath) async -> FileStamp? {
         await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(listName)) }
     }
 
@@ -29,12 +29,12 @@ struct PostmasterFailure: Sendable {
 
     /// Returns PostgreSQL's error message, or a description of where to find it. `status` is the postmaster's wait
     /// status, if known.
-    func text(status: Int32?, by deadline: Moment) async -> String {
-        if let complaint = await settingsComplaint(by: deadline) { return complaint }
-        let ending = status.map { " (\(ProgramResult.Ending(waitStatus: $0)))" } ?? ""
-        let file: LogFile? = await offPool(by: deadline) { () -> LogFile? in collectorsFile() } ?? nil
+    func message(status: Int32?, by deadline: Moment) async -> String {
+        if let reason = await configurationError(by: deadline) { return reason }
+        let ending = status.map { " (\(ProgramResult.Termination(waitStatus: $0)))" } ?? ""
+        let file: LogFile? = await offPool(by: deadline) { () -> LogFile? in collectorLogFile() } ?? nil
         guard let file else {
-            if let complaint = await LogFile(path: sharedOutput).complaint(by: deadline) { return complaint }
+            if let reason = await LogFile(path: sharedOutput).errorMessage(by: deadline) { return reason }
             return
                 "PostgreSQL ended while starting\(ending); it wrote the reason to this agent's output: see the journal of "
                 + "its service, or its container's log"
@@ -42,32 +42,32 @@ struct PostmasterFailure: Sendable {
         // The logging collector can still be writing after the postmaster has exited.
         let time = SystemTime()
         for _ in 0..<10 {
-            if let complaint = await file.complaint(by: deadline) { return complaint }
+            if let reason = await file.errorMessage(by: deadline) { return reason }
             await time.sleep(until: time.now + .milliseconds(50))
         }
         return "PostgreSQL ended while starting\(ending); the server's log tells why: \(file.path)"
     }
 
     /// Returns PostgreSQL's error message about its settings and files, or nil if they are valid.
-    func settingsComplaint(by deadline: Moment) async -> String? {
+    func configurationError(by deadline: Moment) async -> String? {
         // In version 15 and later, computing `shared_memory_size` also makes PostgreSQL load certificates and
         // libraries.
         let setting = version < 15 ? "data_directory" : "shared_memory_size"
         let environment = await offPool {
-            Postmaster.ignoringStalePid(in: launch.dataDirectory, programName: programs.serverName)
+            Postmaster.stalePIDEnvironment(in: launch.dataDirectory, programName: programs.serverName)
         }
         let plain = ["--log_destination=stderr", "--log_line_prefix=", "--lc_messages=C"]
         let result = try? await programs.run(
             .postgres, ["-C", setting] + launch.arguments + plain, environment: environment, english: true, by: deadline
         )
         guard let result, !result.isSuccess else { return nil }
-        return ServerLogText(result.errorOutput).complaint
+        return ServerLogText(result.errorOutput).exitReason
     }
 
     /// Returns the file that the logging collector of this start writes to. This call blocks.
-    private func collectorsFile() -> LogFile? {
+    private func collectorLogFile() -> LogFile? {
         let list = launch.dataDirectory.appending(Self.listName)
-        guard FileStamp(list) != formerList, let text = try? FileReading.text(list, limit: 8192) else { return nil }
+        guard FileStamp(list) != previousLogList, let text = try? FileReading.text(list, limit: 8192) else { return nil }
         // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
         let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
         guard words.count == 2 else { return nil }
@@ -79,20 +79,20 @@ struct PostmasterFailure: Sendable {
         var format = "stderr"
         var path: FilePath
 
-        func complaint(by deadline: Moment) async -> String? {
-            await offPool(by: deadline) { () -> String? in readComplaint() } ?? nil
+        func errorMessage(by deadline: Moment) async -> String? {
+            await offPool(by: deadline) { () -> String? in readErrorMessage() } ?? nil
         }
 
         /// Reads the fatal error from the end of the file. This call blocks.
-        private func readComplaint() -> String? {
-            guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.end(of: path, atMost: 1 << 16)
+        private func readErrorMessage() -> String? {
+            guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: 1 << 16)
             else {
                 return nil
             }
             let lines = String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
             // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
             let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
-            return ServerLogText(lines[start...].joined(separator: "\n"), format: format).complaint
+            return ServerLogText(lines[start...].joined(separator: "\n"), format: format).exitReason
         }
     }
 }

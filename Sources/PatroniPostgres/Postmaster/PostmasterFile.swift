@@ -37,10 +37,10 @@ package struct PostmasterFile: Sendable, Hashable {
     }
 
     /// Returns nil if the file is missing or unreadable. This call blocks.
-    package static func read(_ dataDirectory: FilePath) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
+    package static func read(_ dataDirectory: FilePath) -> PostmasterFile? { (try? readIfPresent(dataDirectory)) ?? nil }
 
     /// Returns nil if the file is missing or still empty, and throws if it is unreadable. This call blocks.
-    static func find(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {
+    static func readIfPresent(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {
         do throws(FileError) {
             return PostmasterFile(try FileReading.text(dataDirectory.appending("postmaster.pid"), limit: 8192))
         } catch {

@@ -12,7 +12,7 @@ package enum PostmasterSearch: Sendable {
     case stopped
     /// A server might be running, so it must not be treated as stopped. The value explains why this could not be
     /// determined.
-    case unclear(String)
+    case inconclusive(String)
 }
 
 extension Postmaster {
@@ -20,15 +20,15 @@ extension Postmaster {
     package static func find(
         dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> PostmasterSearch {
-        let silence = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
+        let timeoutMessage = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
         // Without this check, a fast result could win the race against an expired deadline.
-        guard time.now < deadline else { return .unclear(silence) }
+        guard time.now < deadline else { return .inconclusive(timeoutMessage) }
         let name = programs.serverName
         // Half of the time is reserved for searching the process table, which works even if the disk has failed.
-        let patience = time.now + (deadline - time.now) / 2
-        var owner = await offPool(by: patience, time: time) { () -> PidOwner in
+        let fileDeadline = time.now + (deadline - time.now) / 2
+        var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
             do throws(FileError) {
-                return try PostmasterFile.find(dataDirectory)?.owner(in: dataDirectory, programName: name) ?? .nobody
+                return try PostmasterFile.readIfPresent(dataDirectory)?.owner(in: dataDirectory, programName: name) ?? .noProcess
             } catch { return .search(dataDirectory) }
         }
         if owner == nil { owner = await offPool(by: deadline, time: time) { PidOwner.search(dataDirectory) } }
@@ -36,9 +36,9 @@ extension Postmaster {
         case .postmaster(let pid):
             let process = await offPool { ProcessHandle(pid: pid) }
             return process.map { .found(Postmaster(dataDirectory: dataDirectory, process: $0, time: time)) } ?? .stopped
-        case .nobody, .stranger: return .stopped
-        case .unclear(let why): return .unclear(why)
-        case nil: return .unclear(silence)
+        case .noProcess, .unrelated: return .stopped
+        case .inconclusive(let reason): return .inconclusive(reason)
+        case nil: return .inconclusive(timeoutMessage)
         }
     }
 }
@@ -47,11 +47,11 @@ extension Postmaster {
 package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
     /// No process has the PID, or only a zombie does.
-    case nobody
+    case noProcess
     /// An unrelated process has reused the PID. `isElsewhere` is true if it has a different working directory, which
     /// proves that it is not a server of this data directory.
-    case stranger(isElsewhere: Bool)
-    case unclear(String)
+    case unrelated(isElsewhere: Bool)
+    case inconclusive(String)
 
     /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but never on the
     /// data volume.
@@ -59,14 +59,14 @@ package enum PidOwner: Sendable, Hashable {
         var hidden: Int32?
         let parents = Set(ProcessTable.all().filter { isServerChild($0.pid) }.map(\.parent))
         // PID 1 and this agent are skipped, because they might have adopted the orphans of a dead server.
-        for pid in parents.sorted() where pid > 1 && pid != Machine.processID {
+        for pid in parents.sorted() where pid > 1 && pid != SystemInfo.processID {
             let words = ProcessTable.commandLine(of: pid)
-            let place = ProcessTable.workingDirectory(of: pid)
-            if place == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
+            let workingDirectory = ProcessTable.workingDirectory(of: pid)
+            if workingDirectory == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
             // The postmaster runs as the owner of the data directory, so the agent must be able to signal it.
-            if place == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
+            if workingDirectory == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
-        return hidden.map { .unclear("a PostgreSQL server (pid \($0)) hides in which directory it works") } ?? .nobody
+        return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") } ?? .noProcess
     }
 
     /// Returns whether the process has the title that a postmaster gives all its children, regardless of the binary's
@@ -75,7 +75,7 @@ package enum PidOwner: Sendable, Hashable {
         ProcessTable.commandLine(of: pid).first?.hasPrefix("postgres: ") == true
     }
 
-    static func isCalledLikeServer(_ pid: Int32, _ programName: String) -> Bool {
+    static func hasServerExecutable(_ pid: Int32, _ programName: String) -> Bool {
         guard let name = ProcessTable.executable(of: pid)?.fileName else { return false }
         return name == programName || name.hasPrefix("postgres") || name.hasPrefix("postmaster")
     }
@@ -93,35 +93,35 @@ extension PostmasterFile {
     /// Identifies the process that has this file's PID. This call blocks.
     package func owner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
-        if number == Machine.processID || number == Machine.parentProcessID { return .stranger(isElsewhere: true) }
+        if number == SystemInfo.processID || number == SystemInfo.parentProcessID { return .unrelated(isElsewhere: true) }
         guard let entry = ProcessTable.entry(number) else {
             // The `hidepid` mount option of /proc can hide processes. Signal 0 still detects those of this user.
-            return kill(number, 0) == 0 ? .unclear("/proc hides process \(number), which may be PostgreSQL") : .nobody
+            return kill(number, 0) == 0 ? .inconclusive("/proc hides process \(number), which may be PostgreSQL") : .noProcess
         }
-        guard entry.isAlive else { return .nobody }
+        guard entry.isAlive else { return .noProcess }
         // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
-        if pid < 0 { return .stranger(isElsewhere: false) }
-        guard let place = ProcessTable.workingDirectory(of: pid) else { return ownerInHiding(entry, dataDirectory) }
-        guard place == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory) else {
-            return .stranger(isElsewhere: true)
+        if pid < 0 { return .unrelated(isElsewhere: false) }
+        guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else { return ownerOfHiddenProcess(entry, dataDirectory) }
+        guard workingDirectory == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory) else {
+            return .unrelated(isElsewhere: true)
         }
         // A process that started before the file was written is the postmaster that wrote it. If the clock has been
         // changed since then, the process is identified by its executable or its children.
         let isPostmaster =
-            lead(of: entry).map { $0 <= Self.tolerance } == true || PidOwner.isCalledLikeServer(pid, programName)
+            startDelay(of: entry).map { $0 <= Self.tolerance } == true || PidOwner.hasServerExecutable(pid, programName)
             || hasServerChildren
-        return isPostmaster ? .postmaster(pid) : .stranger(isElsewhere: false)
+        return isPostmaster ? .postmaster(pid) : .unrelated(isElsewhere: false)
     }
 
     /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
     /// and to binaries with file capabilities even for their own user.
-    private func ownerInHiding(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
-        if let lead = lead(of: entry), abs(lead) <= Self.tolerance { return .postmaster(pid) }
-        guard hasServerChildren else { return .stranger(isElsewhere: false) }
+    private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
+        if let lead = startDelay(of: entry), abs(lead) <= Self.tolerance { return .postmaster(pid) }
+        guard hasServerChildren else { return .unrelated(isElsewhere: false) }
         switch PidOwner.directoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)
-        case nil: return .unclear("a PostgreSQL server (pid \(pid)) hides in which directory it works")
-        case .some: return .stranger(isElsewhere: false)
+        case nil: return .inconclusive("a PostgreSQL server (pid \(pid)) hides in which directory it works")
+        case .some: return .unrelated(isElsewhere: false)
         }
     }
 
@@ -131,7 +131,7 @@ extension PostmasterFile {
 
     /// Returns how many seconds after the recorded start time the process started. More than a few seconds means a
     /// different process.
-    private func lead(of entry: ProcessEntry) -> Int64? {
+    private func startDelay(of entry: ProcessEntry) -> Int64? {
         guard let startTime, let started = ProcessTable.startTime(of: entry) else { return nil }
         return started.secondsSince1970 - startTime
     }

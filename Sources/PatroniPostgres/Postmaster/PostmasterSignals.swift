@@ -48,7 +48,7 @@ extension Postmaster {
 
     /// Wakes the startup process. If a promotion request or a new upstream arrives at the wrong moment, the process can
     /// miss it for `wal_retrieve_retry_interval` (5 s).
-    package func nudge() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
+    package func wakeStartupProcess() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
 
     /// Requests the promotion of a replica, like `pg_ctl promote --no-wait` (HA-317).
     ///
@@ -56,7 +56,7 @@ extension Postmaster {
     /// checked immediately before the file is created, and an unused file is removed on failure. The file needs no
     /// fsync, because a starting server removes it.
     package func promote(time: any TimeSource = SystemTime()) async throws(PostmasterError) {
-        let (path, permission, process) = (promoteFile, Permission.current, process)
+        let (path, permission, process) = (promoteFile, JobToken.current, process)
         let result = await offPool { () -> Result<Void, PostmasterError> in
             func refusal() -> PostmasterError? {
                 permission.refusal(at: time.now, asPrimary: true).map {
@@ -71,12 +71,12 @@ extension Postmaster {
             // again. If the server has already removed the file, it is promoting, and the caller validates that
             // promotion.
             if let refusal = refusal() { return unlink(path.string) == 0 ? .failure(refusal) : .success(()) }
-            var complaint = PostmasterError("PostgreSQL is not running")
+            var failure = PostmasterError("PostgreSQL is not running")
             do throws(PatroniPlatform.Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
-                complaint = Self.unreachable(process, error)
+                failure = Self.signalError(process, error)
             }
             unlink(path.string)
-            return .failure(complaint)
+            return .failure(failure)
         }
         try result.get()
     }
@@ -90,18 +90,18 @@ extension Postmaster {
 
     private var promoteFile: FilePath { dataDirectory.appending("promote") }
 
-    private func send(_ signal: Int32, or complaint: String) throws(PostmasterError) {
-        if !(try send(signal)) { throw PostmasterError(complaint) }
+    private func send(_ signal: Int32, or failure: String) throws(PostmasterError) {
+        if !(try send(signal)) { throw PostmasterError(failure) }
     }
 
     /// Sends a signal. Returns false if the process has exited.
     private func send(_ signal: Int32) throws(PostmasterError) -> Bool {
         do throws(PatroniPlatform.Errno) { return try process.send(signal) } catch {
-            throw Self.unreachable(process, error)
+            throw Self.signalError(process, error)
         }
     }
 
-    private static func unreachable(_ process: ProcessHandle, _ error: PatroniPlatform.Errno) -> PostmasterError {
+    private static func signalError(_ process: ProcessHandle, _ error: PatroniPlatform.Errno) -> PostmasterError {
         PostmasterError("could not signal the postmaster (pid \(process.pid)): \(error)")
     }
 }

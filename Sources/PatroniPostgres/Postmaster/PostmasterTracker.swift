@@ -16,10 +16,10 @@ package final class PostmasterTracker {
     private let log: Logger
 
     /// The postmaster that was last started or discovered. The process might have exited since.
-    private(set) var postmaster: Postmaster? { didSet { if let postmaster { fencer?.guards(postmaster.process) } } }
+    private(set) var postmaster: Postmaster? { didSet { if let postmaster { fencer?.setPostmaster(postmaster.process) } } }
     /// Why the last search could not determine whether a postmaster is running, or nil if the search was conclusive.
     private(set) var postmasterLookupError: String? {
-        didSet { if postmasterLookupError != oldValue { fencer?.doubts(postmasterLookupError) } }
+        didSet { if postmasterLookupError != oldValue { fencer?.setPostmasterLookupError(postmasterLookupError) } }
     }
     /// When a postmaster last exited. A completed stop resets the value to nil.
     private(set) var lastExit: Moment?
@@ -50,7 +50,7 @@ package final class PostmasterTracker {
         switch search {
         case .found(let found): (postmaster, postmasterLookupError) = (found, nil)
         case .stopped: (postmaster, postmasterLookupError) = (nil, nil)
-        case .unclear(let reason): (postmaster, postmasterLookupError) = (nil, reason)
+        case .inconclusive(let reason): (postmaster, postmasterLookupError) = (nil, reason)
         }
         guard let postmaster else { return nil }
         log.info("found PostgreSQL running, pid \(postmaster.pid)")
@@ -94,7 +94,7 @@ package final class PostmasterTracker {
 
     /// Terminates processes that a previous postmaster left behind. Returns whether all of them have exited.
     func terminateOrphans() async -> Bool {
-        await Postmaster.terminateLeftovers(
+        await Postmaster.terminateOrphans(
             dataDirectory: instance.settings.dataDirectory, programs: instance.programs, by: time.now + .seconds(10),
             time: time)
     }

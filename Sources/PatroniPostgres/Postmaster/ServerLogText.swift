@@ -14,9 +14,9 @@ struct ServerLogText: Sendable, Hashable {
         var isFatal: Bool { severity == "FATAL" || severity == "PANIC" }
 
         /// Whether the error terminated only a client session or the WAL receiver, and not the server.
-        var isOfSession: Bool { Self.ofSessions.contains { text.hasPrefix($0) } }
+        var isSessionError: Bool { Self.sessionErrorPrefixes.contains { text.hasPrefix($0) } }
 
-        private static let ofSessions = [
+        private static let sessionErrorPrefixes = [
             "the database system is ", "terminating ", "password authentication failed", "no pg_hba.conf entry",
             "pg_hba.conf rejects", "role \"", "database \"", "sorry, too many clients", "remaining connection slots",
             "could not connect to the primary", "could not receive data from WAL", "could not start WAL streaming",
@@ -31,7 +31,7 @@ struct ServerLogText: Sendable, Hashable {
     init(_ text: String, format: String = "stderr") {
         switch format {
         case "csvlog":
-            for row in Self.rows(text) where row.count > 18 { add(row[11], row[13], [14, 15, 18].map { row[$0] }) }
+            for row in Self.parseCSV(text) where row.count > 18 { add(row[11], row[13], [14, 15, 18].map { row[$0] }) }
         case "jsonlog":
             for line in text.split(whereSeparator: \.isNewline) {
                 guard let json = try? JSON.parse(String(line)), let severity = json["error_severity"]?.string else {
@@ -63,7 +63,7 @@ struct ServerLogText: Sendable, Hashable {
     }
 
     /// Parses CSV. A quoted field can contain commas, line breaks and doubled quotes.
-    private static func rows(_ text: String) -> [[String]] {
+    private static func parseCSV(_ text: String) -> [[String]] {
         var rows: [[String]] = []
         var row = [""]
         var isQuoted = false
@@ -86,19 +86,19 @@ struct ServerLogText: Sendable, Hashable {
     }
 
     /// The reason why the server exited, as one line with passwords redacted, or nil if the log has none.
-    var complaint: String? {
-        guard let last = messages.lastIndex(where: { $0.isFatal && !$0.isOfSession }) else { return nil }
+    var exitReason: String? {
+        guard let last = messages.lastIndex(where: { $0.isFatal && !$0.isSessionError }) else { return nil }
         // For "configuration file … contains errors", the preceding messages describe the actual errors.
-        let isSum = messages[last].text.hasSuffix("contains errors")
+        let isSummary = messages[last].text.hasSuffix("contains errors")
         let reasons = messages[..<last].reversed().prefix { message in
             switch message.severity {
             case "WARNING": true
-            case "LOG": isSum || !message.details.isEmpty
+            case "LOG": isSummary || !message.details.isEmpty
             default: false
             }
         }
         var lines = reasons.prefix(3).reversed().map(\.line)
-        if !isSum || lines.isEmpty { lines.append(messages[last].line) }
+        if !isSummary || lines.isEmpty { lines.append(messages[last].line) }
         let text = lines.joined(separator: "; ").split(whereSeparator: \.isNewline).joined(separator: " ")
         return Redaction.text(text)
     }

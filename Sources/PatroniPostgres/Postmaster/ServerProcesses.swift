@@ -13,7 +13,7 @@ struct ServerProcess: Sendable, Hashable {
     /// The process title, such as `postgres: c: alice shop 10.0.0.7(4711) idle`.
     var title: String
     /// Whether the process is suspended by SIGSTOP.
-    var isFrozen = false
+    var isSuspended = false
 
     var isReceiver: Bool { title.contains("walreceiver") }
 
@@ -22,7 +22,7 @@ struct ServerProcess: Sendable, Hashable {
 
     /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
     /// 0/3000148`.
-    var sentPosition: LSN? {
+    var sentLSN: LSN? {
         title.firstRange(of: " streaming ").flatMap { LSN(String(title[$0.upperBound...].prefix { $0 != " " })) }
     }
 
@@ -55,27 +55,27 @@ extension Postmaster {
             ProcessTable.children(of: pid).map { child in
                 ServerProcess(
                     pid: child.pid, title: ProcessTable.commandLine(of: child.pid).first ?? "",
-                    isFrozen: child.isFrozen)
+                    isSuspended: child.isSuspended)
             }
         }
     }
 
     /// Reports the processes that a slow shutdown might be waiting for.
-    func lookWhileStopping(_ control: ControlState?) async -> StopSupervision.Look {
+    func observeShutdown(_ control: ControlState?) async -> StopSupervision.ProcessSnapshot {
         let children = await children()
         let pid = pid
-        let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isFrozen == true }
+        let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isSuspended == true }
         // The postmaster eventually kills a suspended session, but a suspended background process blocks the shutdown.
         let server = children.filter { !$0.isClientBackend && !$0.isSender }
-        return StopSupervision.Look(
+        return StopSupervision.ProcessSnapshot(
             control: control, clients: children.count(where: \.isClientBackend),
-            senders: children.filter(\.isSender).map { .init(pid: $0.pid, position: $0.sentPosition) },
-            isFrozen: isFrozen || server.contains(where: \.isFrozen),
+            senders: children.filter(\.isSender).map { .init(pid: $0.pid, position: $0.sentLSN) },
+            isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archiving: server.lazy.compactMap(\.archivedFile).first)
     }
 
     /// Sends SIGTERM to the WAL receivers and returns how many were still running.
-    func endReceivers() async -> Int {
+    func terminateReceivers() async -> Int {
         let receivers = await children().filter(\.isReceiver).map(\.pid)
         await offPool { for pid in receivers { _ = try? ProcessHandle(pid: pid)?.send(SIGTERM) } }
         return receivers.count
@@ -83,7 +83,7 @@ extension Postmaster {
 
     /// Terminates the given WAL senders, resuming suspended ones so that they can exit. The rest of the server keeps
     /// running.
-    package func endSenders(_ pids: [Int32]) async {
+    package func terminateSenders(_ pids: [Int32]) async {
         let pid = pid
         await offPool {
             // Only children of this postmaster are signalled, because a PID can be reused after it was observed.
@@ -99,51 +99,51 @@ extension Postmaster {
 
     /// Terminates the orphans of a killed postmaster, which prevent a new start while they are attached to the shared
     /// memory. Returns true if none remain. Nothing is terminated while a postmaster is running.
-    static func terminateLeftovers(
+    static func terminateOrphans(
         dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
         let name = programs.serverName
         // SIGQUIT is tried first, because it lets a process clean up.
-        for (signal, patience) in [(SIGQUIT, Duration.milliseconds(300)), (SIGKILL, .seconds(60))] {
-            let leftovers = await offPool { () -> [ProcessHandle]? in findLeftovers(dataDirectory, name) }
-            guard let leftovers else { return false }
-            if leftovers.isEmpty { return true }
-            for process in leftovers { _ = try? process.send(signal) }
-            let end = min(deadline, time.now + patience)
-            for process in leftovers { _ = await process.waitForExit(by: end, time: time) }
+        for (signal, timeout) in [(SIGQUIT, Duration.milliseconds(300)), (SIGKILL, .seconds(60))] {
+            let orphans = await offPool { () -> [ProcessHandle]? in findOrphans(dataDirectory, name) }
+            guard let orphans else { return false }
+            if orphans.isEmpty { return true }
+            for process in orphans { _ = try? process.send(signal) }
+            let end = min(deadline, time.now + timeout)
+            for process in orphans { _ = await process.waitForExit(by: end, time: time) }
         }
-        return await offPool { () -> Bool in findLeftovers(dataDirectory, name)?.isEmpty ?? false }
+        return await offPool { () -> Bool in findOrphans(dataDirectory, name)?.isEmpty ?? false }
     }
 
     /// Returns the PostgreSQL processes that run in the data directory without a postmaster, or nil if a postmaster is
     /// or might be running. They are matched by working directory, because each backend has its own session.
-    private static func findLeftovers(_ dataDirectory: FilePath, _ programName: String) -> [ProcessHandle]? {
+    private static func findOrphans(_ dataDirectory: FilePath, _ programName: String) -> [ProcessHandle]? {
         guard let directory = FileReading.realPath(dataDirectory) else { return [] }
         if let file = PostmasterFile.read(dataDirectory) {
             if file.pid < 0, ProcessTable.entry(-file.pid)?.isAlive == true { return nil }
             switch file.owner(in: dataDirectory, programName: programName) {
-            case .postmaster, .unclear: return nil
-            case .nobody, .stranger: break
+            case .postmaster, .inconclusive: return nil
+            case .noProcess, .unrelated: break
             }
         }
         return ProcessTable.all().filter { entry in
-            guard let place = ProcessTable.workingDirectory(of: entry.pid) else {
-                return PidOwner.isServerChild(entry.pid) && isOfThisUser(entry.pid) && hasLostItsPostmaster(entry)
+            guard let workingDirectory = ProcessTable.workingDirectory(of: entry.pid) else {
+                return PidOwner.isServerChild(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
             }
-            return place == directory
-                && (PidOwner.isServerChild(entry.pid) || PidOwner.isCalledLikeServer(entry.pid, programName))
+            return workingDirectory == directory
+                && (PidOwner.isServerChild(entry.pid) || PidOwner.hasServerExecutable(entry.pid, programName))
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 
     /// Excludes other users' processes, whose working directories are also hidden. They belong to other servers and
     /// cannot be signalled.
-    private static func isOfThisUser(_ pid: Int32) -> Bool { Glibc.kill(pid, 0) == 0 }
+    private static func canSignal(_ pid: Int32) -> Bool { Glibc.kill(pid, 0) == 0 }
 
     /// Returns whether a process with a hidden working directory has lost its postmaster. A postmaster's working
     /// directory would also be hidden, but that of a process that adopts orphans is not. An orphan can be terminated
     /// regardless of which server it belonged to.
-    private static func hasLostItsPostmaster(_ entry: ProcessEntry) -> Bool {
-        entry.parent == 1 || entry.parent == Machine.processID
+    private static func isOrphaned(_ entry: ProcessEntry) -> Bool {
+        entry.parent == 1 || entry.parent == SystemInfo.processID
             || ProcessTable.workingDirectory(of: entry.parent) != nil
     }
 }

@@ -3,10 +3,10 @@
 import PatroniPlatform
 import SystemPackage
 
-package enum ServerPrograms {
+package enum BinDirectoryLocator {
     /// Returns the binary directory of the server that runs in `dataDirectory`, or nil if none runs or it belongs to
     /// another user. This call blocks.
-    package static func folder(ofServerIn dataDirectory: FilePath) -> FilePath? {
+    package static func directory(ofServerIn dataDirectory: FilePath) -> FilePath? {
         guard let file = PostmasterFile.read(dataDirectory),
             case .postmaster(let pid) = file.owner(in: dataDirectory, programName: PostgresProgram.postgres.rawValue)
         else { return nil }
@@ -18,20 +18,20 @@ package enum ServerPrograms {
 
     /// Returns the directory of the newest installed binaries, an empty string if they are on PATH, or nil if there are
     /// none. Debian and RHEL packages install each version in its own directory outside PATH. This call blocks.
-    package static func installedFolder() -> FilePath? {
-        if hasAll("") { return "" }
-        let folders = [(FilePath("/usr/lib/postgresql"), ""), ("/usr", "pgsql-")].flatMap { parent, prefix in
+    package static func installedDirectory() -> FilePath? {
+        if hasRequiredBinaries("") { return "" }
+        let directories = [(FilePath("/usr/lib/postgresql"), ""), ("/usr", "pgsql-")].flatMap { parent, prefix in
             ((try? FileReading.names(in: parent)) ?? []).compactMap { name -> (version: Int, path: FilePath)? in
                 guard name.hasPrefix(prefix), let version = Int(name.dropFirst(prefix.count)) else { return nil }
                 return (version, parent.appending("\(name)/bin"))
             }
         }
-        return folders.filter { hasAll($0.path) }.max { $0.version < $1.version }?.path
+        return directories.filter { hasRequiredBinaries($0.path) }.max { $0.version < $1.version }?.path
     }
 
     /// Returns whether all required binaries are present. Often only client tools such as psql are on PATH.
-    private static func hasAll(_ folder: FilePath) -> Bool {
-        let needed = [PostgresProgram.postgres, .initdb, .controlCommand, .controlData, .baseBackup, .isReady]
-        return needed.allSatisfy { Machine.findProgram(folder.appending($0.rawValue).string) != nil }
+    private static func hasRequiredBinaries(_ directory: FilePath) -> Bool {
+        let needed = [PostgresProgram.postgres, .initdb, .pgCtl, .controlData, .baseBackup, .isReady]
+        return needed.allSatisfy { SystemInfo.findExecutable(directory.appending($0.rawValue).string) != nil }
     }
 }

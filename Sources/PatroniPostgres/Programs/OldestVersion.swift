@@ -6,7 +6,7 @@ package enum OldestVersion {
     static let major = 13
 
     /// Returns the reason why this major version is not supported, or nil if it is.
-    package static func obstacle(_ version: Int) -> String? {
+    package static func unsupportedReason(_ version: Int) -> String? {
         if version >= major { return nil }
         return "PostgreSQL \(version) is too old, \(major) is the oldest that can be managed: upgrade it first"
     }

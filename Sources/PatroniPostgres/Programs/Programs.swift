@@ -8,7 +8,7 @@ import SystemPackage
 package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
     case postgres
     case initdb
-    case controlCommand = "pg_ctl"
+    case pgCtl = "pg_ctl"
     case controlData = "pg_controldata"
     case baseBackup = "pg_basebackup"
     case isReady = "pg_isready"

@@ -8,7 +8,7 @@ import SystemPackage
 /// A tool left behind by a killed agent, which it outlives because it runs in its own session. The new agent waits for
 /// it to exit. Starting PostgreSQL on files that are being written would corrupt them, and terminating a base backup
 /// would leave partial data that only an operator may discard.
-struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
+struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
     var name: String
     var pid: Int32
 
@@ -19,16 +19,16 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
     /// Returns such a tool, or nil if there is none. Call this only before this agent has started one itself.
     static func find(
         workingOn dataDirectory: FilePath, _ programs: PostgresPrograms, by deadline: Moment
-    ) async -> StrayProgram? {
+    ) async -> OrphanedTool? {
         let names = Set([.baseBackup, .rewind, .initdb].map { FilePath(programs.path($0)).fileName })
-        return await offPool(by: deadline) { () -> StrayProgram? in
-            for process in ProcessTable.all() where process.pid != Machine.processID {
+        return await offPool(by: deadline) { () -> OrphanedTool? in
+            for process in ProcessTable.all() where process.pid != SystemInfo.processID {
                 let words = ProcessTable.commandLine(of: process.pid)
                 guard let name = words.first.map({ FilePath($0).fileName }), names.contains(name) else { continue }
                 guard words.contains(where: { $0 == dataDirectory.string || $0.hasSuffix("=\(dataDirectory)") }) else {
                     continue
                 }
-                if !isOrphanedHelper(process) { return StrayProgram(name: name, pid: process.pid) }
+                if !isOrphanedHelper(process) { return OrphanedTool(name: name, pid: process.pid) }
                 kill(process.pid, SIGKILL)
             }
             return nil

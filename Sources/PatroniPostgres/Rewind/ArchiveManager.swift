@@ -38,11 +38,11 @@ final class ArchiveManager {
         if historyRun?.pid == postmaster.pid, historyRun?.timeline == timeline { return }
         historyRun?.task.cancel()
         guard let version = instance.version else { return }
-        let archiver = HistoryArchiving.Archiver(postmaster, connections.settings.localConnection(.patroni), time: time)
-        let archiving = HistoryArchiving(
+        let archiver = TimelineHistoryArchiver.Archiver(postmaster, connections.settings.localConnection(.patroni), time: time)
+        let archiving = TimelineHistoryArchiver(
             instance.server(version: version), instance.programs, archiver, logger: log, time: time)
         // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
-        historyRun = (postmaster.pid, timeline, Task.detached { await archiving.complete(timeline) })
+        historyRun = (postmaster.pid, timeline, Task.detached { await archiving.run(timeline) })
     }
 
     func isArchiving(by deadline: Moment) async -> Bool {
@@ -68,7 +68,7 @@ final class ArchiveManager {
         guard let command = await values.archiveCommand(by: deadline) else {
             throw JobFailure("there is no archive_command any more")
         }
-        let archiving = WalArchiving(files: server.files, programs: instance.programs, logger: log)
+        let archiving = OfflineWALArchiver(files: server.files, programs: instance.programs, logger: log)
         if let problem = await archiving.archive(segment, command, by: deadline) { throw JobFailure(problem) }
     }
 }

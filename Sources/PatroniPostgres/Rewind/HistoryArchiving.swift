@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 /// The state of a timeline history file in `archive_status`.
-package enum HistoryMark: String, Sendable {
+package enum HistoryArchiveStatus: String, Sendable {
     /// The file is waiting to be archived.
     case ready
     /// The file has been archived or does not need to be.
@@ -21,7 +21,7 @@ package enum HistoryMark: String, Sendable {
         try DurableFile.remove(path(timeline, in: status))
     }
 
-    static func read(_ timeline: Timeline, in status: FilePath) -> HistoryMark? {
+    static func read(_ timeline: Timeline, in status: FilePath) -> HistoryArchiveStatus? {
         [.ready, .done].first { FileReading.exists($0.path(timeline, in: status)) }
     }
 }
@@ -34,15 +34,15 @@ package enum HistoryMark: String, Sendable {
 ///
 /// The server's archiver does the work, so any kind of archive is supported. It must not be given a file that is
 /// already archived, because most archives refuse to overwrite and the archiver would retry indefinitely.
-struct HistoryArchiving: Sendable {
+struct TimelineHistoryArchiver: Sendable {
     /// The archiver of the running primary.
     struct Archiver: Sendable {
         /// Wakes the archiver, which otherwise checks for work only once a minute.
         var wake: @Sendable () async -> Void
         /// Returns the file on which the archiver's last attempt failed, or nil if it succeeded.
-        var failing: @Sendable () async -> String?
+        var failedFile: @Sendable () async -> String?
         /// Returns whether the server has exited.
-        var isGone: @Sendable () -> Bool
+        var hasServerExited: @Sendable () -> Bool
 
     }
 
@@ -67,41 +67,41 @@ struct HistoryArchiving: Sendable {
     }
 
     /// The number of attempts. A temporary outage of the archive is indistinguishable from a rejected file.
-    var attempts = 6
-    private static let pause: Duration = .seconds(600)
+    var maximumAttempts = 6
+    private static let retryDelay: Duration = .seconds(600)
     /// How long the archiver may fail on a file before the request is withdrawn.
-    var patience: Duration = .seconds(10)
+    var failureTimeout: Duration = .seconds(10)
 
     /// Runs until the archive is complete, the server has exited or the task is cancelled. `own` is the primary's
     /// timeline.
-    func complete(_ own: Timeline) async {
+    func run(_ own: Timeline) async {
         guard await waitUntilArchived(own) == .archived else { return }
-        for attempt in 1...attempts {
-            if await pass(own, isLast: attempt == attempts) || isOver { return }
-            await time.sleep(until: time.now + Self.pause)
+        for attempt in 1...maximumAttempts {
+            if await archiveMissingFiles(own, isLast: attempt == maximumAttempts) || shouldStop { return }
+            await time.sleep(until: time.now + Self.retryDelay)
         }
     }
 
-    private var isOver: Bool { Task.isCancelled || archiver.isGone() }
+    private var shouldStop: Bool { Task.isCancelled || archiver.hasServerExited() }
 
     /// Makes one attempt to archive the missing files. Returns false if another attempt is needed.
-    private func pass(_ own: Timeline, isLast: Bool) async -> Bool {
+    private func archiveMissingFiles(_ own: Timeline, isLast: Bool) async -> Bool {
         let files = files
-        let older = await offPool { () -> [(timeline: Timeline, isLeftOut: Bool, mark: HistoryMark?)] in
+        let older = await offPool { () -> [(timeline: Timeline, isLeftOut: Bool, mark: HistoryArchiveStatus?)] in
             HistoryFile.timelines(in: files.wal).filter { $0 < own }.sorted(by: >).compactMap { timeline in
                 guard let found = HistoryFile.read(timeline, in: files.wal) else { return nil }
-                let mark = HistoryMark.read(timeline, in: files.archiveStatus)
-                return (timeline, SkippedTimelines.isOurs(found.history), mark)
+                let mark = HistoryArchiveStatus.read(timeline, in: files.archiveStatus)
+                return (timeline, SkippedTimelines.isPlaceholder(found.history), mark)
             }
         }
         if older.isEmpty { return true }
         // A failed lookup proves that a file is missing only if the primary's own history file, which is archived, can
         // be fetched.
-        let canLook = await isInArchive(own) == true
+        let canQueryArchive = await isInArchive(own) == true
         var hasPredecessor = false
-        for (timeline, isLeftOut, mark) in older where isLeftOut || canLook && !hasPredecessor {
-            if isOver { return true }
-            switch canLook ? await isInArchive(timeline) : nil {
+        for (timeline, isLeftOut, mark) in older where isLeftOut || canQueryArchive && !hasPredecessor {
+            if shouldStop { return true }
+            switch canQueryArchive ? await isInArchive(timeline) : nil {
             case true?:
                 if !isLeftOut { hasPredecessor = true }
                 continue
@@ -111,41 +111,41 @@ struct HistoryArchiving: Sendable {
             case false?, nil: break
             }
             switch await submit(timeline) {
-            case .archived: logger.info("archived \(name(timeline)), which a restore to the latest timeline looks for")
+            case .archived: logger.info("archived \(fileName(timeline)), which a restore to the latest timeline looks for")
             case .refused:
                 logger.warning(
                     """
-                    the archive takes no \(name(timeline)). If it has none, a restore to the latest timeline ends before \
+                    the archive takes no \(fileName(timeline)). If it has none, a restore to the latest timeline ends before \
                     timeline \(timeline): copy the file there from \(files.wal)
                     """)
                 if !isLast { return false }
-            case .over: return true
+            case .stopped: return true
             }
         }
         return true
     }
 
-    private func name(_ timeline: Timeline) -> String { HistoryFile.path(of: timeline, in: "").fileName }
+    private func fileName(_ timeline: Timeline) -> String { HistoryFile.path(of: timeline, in: "").fileName }
 
     // MARK: the archiver
 
-    private enum Outcome { case archived, refused, over }
+    private enum Outcome { case archived, refused, stopped }
 
     private func submit(_ timeline: Timeline) async -> Outcome {
         let files = files
         do throws(FileError) {
             try await changeOffPool(files.archiveStatus) { () throws(FileError) in
-                _ = try ServerFileWriter(files: files).create(HistoryMark.ready.path(timeline, in: files.archiveStatus))
+                _ = try ServerFileWriter(files: files).create(HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatus))
             }
         } catch {
-            logger.warning("\(name(timeline)) could not be given to the archiver: \(error)")
+            logger.warning("\(fileName(timeline)) could not be given to the archiver: \(error)")
             return .refused
         }
         await archiver.wake()
         let outcome = await waitUntilArchived(timeline, mayRefuse: true)
         if outcome == .refused {
             _ = try? await changeOffPool(files.archiveStatus) { () throws(FileError) in
-                try HistoryMark.ready.remove(timeline, in: files.archiveStatus)
+                try HistoryArchiveStatus.ready.remove(timeline, in: files.archiveStatus)
             }
             await archiver.wake()
         }
@@ -158,14 +158,14 @@ struct HistoryArchiving: Sendable {
         let status = files.archiveStatus
         var pause = Duration.milliseconds(100)
         var failingSince: Moment?
-        while !isOver {
-            switch await offPool({ () -> HistoryMark? in HistoryMark.read(timeline, in: status) }) {
+        while !shouldStop {
+            switch await offPool({ () -> HistoryArchiveStatus? in HistoryArchiveStatus.read(timeline, in: status) }) {
             case .done: return .archived
-            case nil: return .over
+            case nil: return .stopped
             case .ready: break
             }
-            if mayRefuse, pause >= .seconds(1), await archiver.failing() == name(timeline) {
-                if let since = failingSince, time.now - since >= patience { return .refused }
+            if mayRefuse, pause >= .seconds(1), await archiver.failedFile() == fileName(timeline) {
+                if let since = failingSince, time.now - since >= failureTimeout { return .refused }
                 failingSince = failingSince ?? time.now
             } else {
                 failingSince = nil
@@ -173,33 +173,33 @@ struct HistoryArchiving: Sendable {
             await time.sleep(until: time.now + pause)
             pause = min(pause * 2, mayRefuse ? .seconds(1) : .seconds(5))
         }
-        return .over
+        return .stopped
     }
 
     // MARK: the archive
 
-    private static let restorePatience: Duration = .seconds(30)
+    private static let restoreTimeout: Duration = .seconds(30)
 
     /// Returns whether the archive has the file, or nil if that is unknown. `restore_command` fails for a missing file
     /// and for many other reasons.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
         let copy = files.wal.appending("patroni.history")
-        let line = ArchiveCommand.text(restoreCommand, path: "pg_wal/patroni.history", file: name(timeline))
+        let line = ArchiveCommand.expand(restoreCommand, path: "pg_wal/patroni.history", file: fileName(timeline))
         let result = try? await programs.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.data.string, line],
-            by: time.now + Self.restorePatience)
+            by: time.now + Self.restoreTimeout)
         let isThere = await offPool { () -> Bool in
             defer { try? FileTree.remove(copy) }
             return FileReading.exists(copy)
         }
         // As in PostgreSQL, an exit code of 126 or higher or a signal means that the command itself failed.
-        guard let result, case .exited(let code) = result.ending, code <= 125 else { return nil }
+        guard let result, case .exited(let code) = result.termination, code <= 125 else { return nil }
         return code == 0 && isThere
     }
 }
 
-extension HistoryArchiving.Archiver {
+extension TimelineHistoryArchiver.Archiver {
     /// Creates the callbacks for a running server. `local` is the connection string for that server.
     init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
         let lastFailure = """
@@ -207,7 +207,7 @@ extension HistoryArchiving.Archiver {
             WHERE last_failed_time > COALESCE(last_archived_time, '-infinity')
             """
         wake = { try? postmaster.reload() }
-        failing = { try? await SQLConnection.ask(local, lastFailure, by: time.now + .seconds(3), time: time).first?[0] }
-        isGone = { postmaster.hasExited }
+        failedFile = { try? await SQLConnection.queryOnce(local, lastFailure, by: time.now + .seconds(3), time: time).first?[0] }
+        hasServerExited = { postmaster.hasExited }
     }
 }

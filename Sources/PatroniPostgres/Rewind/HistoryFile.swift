@@ -8,7 +8,7 @@ import SystemPackage
 package enum HistoryFile {
     /// Returns the path of a timeline's history file.
     package static func path(of timeline: Timeline, in wal: FilePath) -> FilePath {
-        wal.appending(timeline.rawValue.inFileName + ".history")
+        wal.appending(timeline.rawValue.walFileNameComponent + ".history")
     }
 
     /// Returns the history of a timeline and the path of its file, or nil if the file is missing. This call blocks.
@@ -23,7 +23,7 @@ package enum HistoryFile {
     package static func newest(in wal: FilePath) -> (timeline: Timeline, history: TimelineHistory)? {
         for timeline in timelines(in: wal).sorted(by: >) {
             guard let found = read(timeline, in: wal) else { return nil }
-            if !SkippedTimelines.isOurs(found.history) { return (timeline, found.history) }
+            if !SkippedTimelines.isPlaceholder(found.history) { return (timeline, found.history) }
         }
         return nil
     }
@@ -52,5 +52,5 @@ package enum HistoryFile {
 
 extension BinaryInteger {
     /// The number as eight hexadecimal digits, as in WAL file names: `0000000A`.
-    package var inFileName: String { padded(8, radix: 16, uppercase: true) }
+    package var walFileNameComponent: String { padded(8, radix: 16, uppercase: true) }
 }

@@ -18,10 +18,10 @@ extension Rewind {
         let wal = server.files.wal
         let found = await offPool { HistoryFile.newest(in: wal) }
         guard let (newest, own) = found, newest > local.timeline else { return }
-        let pieces = DivergenceCheck.unreplayed(
+        let pieces = DivergenceCheck.unreplayedRanges(
             after: local, newest: newest, own, leaderTimeline: leaderTimeline, history: history)
         for piece in pieces ?? [] {
-            let answer = await bytes(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
+            let answer = await compareWAL(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
             guard case .different = answer else { continue }
             return await remove(after: local.timeline, wal)
         }

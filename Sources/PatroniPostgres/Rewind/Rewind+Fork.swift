@@ -9,23 +9,23 @@ import PatroniSupport
 package struct Fork: Sendable, Hashable {
     /// The last timeline that both servers share.
     package var timeline: Timeline
-    package var position: LSN
+    package var lsn: LSN
     /// This server's timelines, newest first.
-    package var own: [Timeline]
+    package var localTimelines: [Timeline]
     package var systemIdentifier: SystemIdentifier
     /// A lower bound for the end of this server's WAL, from its control data.
-    package var reached: LSN
+    package var minimumEnd: LSN
 
-    package init(timeline: Timeline, position: LSN, own: [Timeline], systemIdentifier: SystemIdentifier, reached: LSN) {
+    package init(timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumEnd: LSN) {
         self.timeline = timeline
-        self.position = position
-        self.own = own
+        self.lsn = lsn
+        self.localTimelines = localTimelines
         self.systemIdentifier = systemIdentifier
-        self.reached = reached
+        self.minimumEnd = minimumEnd
     }
 }
 
-package enum ForkAnswer: Sendable, Hashable {
+package enum ForkSearchResult: Sendable, Hashable {
     /// The server has not diverged. All of its WAL is part of the leader's history.
     case none
     case at(Fork)
@@ -34,7 +34,7 @@ package enum ForkAnswer: Sendable, Hashable {
 
 extension Rewind {
     /// Finds the point at which this server diverged from the leader. The server must be stopped.
-    package func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkAnswer {
+    package func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkSearchResult {
         let control: ControlData
         do throws(ControlDataError) { control = try await reader.read(by: deadline) } catch {
             return .unknown("\(error)")
@@ -59,26 +59,26 @@ extension Rewind {
         }
         let reached = [control.checkpoint, control.minimumRecoveryEnd].compactMap { $0 }.max() ?? .zero
         let timelines = [own] + (ownHistory?.rows.map(\.timeline).filter { $0 < own }.reversed() ?? [])
-        func at(_ timeline: Timeline, _ position: LSN) -> ForkAnswer {
+        func at(_ timeline: Timeline, _ position: LSN) -> ForkSearchResult {
             .at(
                 Fork(
-                    timeline: timeline, position: position, own: timelines, systemIdentifier: control.systemIdentifier,
-                    reached: reached)
+                    timeline: timeline, lsn: position, localTimelines: timelines, systemIdentifier: control.systemIdentifier,
+                    minimumEnd: reached)
             )
         }
         // The fork point does not depend on how much WAL either server has, so both ends are unbounded.
-        let endless = LocalPosition.standby(own, replayed: LSN(.max))
+        let unbounded = LocalPosition.standby(own, replayed: LSN(.max))
         guard
-            let common = DivergenceCheck.shared(
-                endless, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
+            let common = DivergenceCheck.lastCommonRange(
+                unbounded, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
                 leaderEnd: LSN(.max))
         else { return .unknown("the histories have nothing in common") }
         if common.end != LSN(.max) { return at(common.timeline, common.end) }
         // Two promotions might have chosen the same timeline ID, so the WAL contents are compared.
-        let part = SharedLog(
-            timeline: common.timeline, begin: common.begin, end: min(max(reached, common.begin), identity.position))
+        let part = TimelineRange(
+            timeline: common.timeline, begin: common.begin, end: min(max(reached, common.begin), identity.lsn))
         guard part.begin > .zero, part.begin < part.end else { return .none }
-        let bytes = await bytes(of: part, ours: [own], theirs: [identity.timeline], leader, by: deadline)
+        let bytes = await compareWAL(of: part, ours: [own], theirs: [identity.timeline], leader, by: deadline)
         guard case .different = bytes else { return .none }
         return at(timelines.dropFirst().first ?? own, common.begin)
     }

@@ -23,25 +23,25 @@ package struct Rewind: Sendable {
     }
 
     private var values: ConfiguredValues { ConfiguredValues(files: server.files, programs: programs) }
-    private var archiving: WalArchiving {
-        WalArchiving(files: server.files, programs: programs, logger: logger, time: time)
+    private var archiving: OfflineWALArchiver {
+        OfflineWALArchiver(files: server.files, programs: programs, logger: logger, time: time)
     }
     var reader: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
 
     /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
-    private func saveWaiting(by deadline: Moment) async {
-        await archiving.saveWaiting(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
+    private func archivePendingWAL(by deadline: Moment) async {
+        await archiving.archivePending(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
     // MARK: Divergence detection
 
     /// Compares the local history with the leader's (HA-236, HA-237). The verdict is never `same` unless the leader was
     /// queried. If `isStopped` is true, WAL that was received but not replayed is also checked.
-    func check(
+    func checkDivergence(
         _ local: LocalPosition, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
-        if let problem = await problem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
+        if let problem = await sourceProblem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
         let identity: SystemIdentity
         var history: TimelineHistory?
         do throws(SQLError) {
@@ -49,7 +49,7 @@ package struct Rewind: Sendable {
                 server.settings.replicationConnection(to: leader), by: deadline, time: time)
             identity = try await ReplicationCommands.identify(connection, by: deadline)
             logger.info("primary_timeline=\(identity.timeline)")
-            if let problem = await foreign(identity, leader, by: deadline) {
+            if let problem = await systemIdentifierMismatch(identity, leader, by: deadline) {
                 await connection.close()
                 return .unknown(problem)
             }
@@ -70,32 +70,32 @@ package struct Rewind: Sendable {
         } catch { return .unknown("Exception when working with primary via replication connection: \(error)") }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.wal] in HistoryFile.read(own, in: wal)?.history }
-        var verdict = DivergenceCheck.judge(
+        var verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: identity.position)
-        if let part = DivergenceCheck.shared(
+            leaderEnd: identity.lsn)
+        if let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: identity.position)
+            leaderEnd: identity.lsn)
         {
-            let bytes = await bytes(
+            let bytes = await compareWAL(
                 of: part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
-            verdict = DivergenceCheck.judge(verdict, bytes: bytes, of: part)
+            verdict = DivergenceCheck.evaluate(verdict, bytes: bytes, of: part)
         }
-        if isStopped, verdict == .same {
+        if isStopped, verdict == .notDiverged {
             await removeForeignWAL(after: local, identity.timeline, history, leader, by: deadline)
         }
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
         else { return verdict }
-        let end = await WalDump(files: server.files, programs: programs).end(
+        let end = await WALDump(files: server.files, programs: programs).end(
             ofLastRecord: checkpoint, timeline, by: deadline)
-        return DivergenceCheck.judge(checkpointEnd: end, switchpoint: switchpoint)
+        return DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: switchpoint)
     }
 
     /// Returns an error message unless the leader has the same system identifier. A different cluster appears
     /// completely diverged, but that must not cause data loss, because `standby_cluster` might name the wrong server.
-    private func foreign(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
+    private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
         let problem: String
         do throws(ControlDataError) {
             let ours = try await reader.read(by: deadline).systemIdentifier
@@ -109,17 +109,17 @@ package struct Rewind: Sendable {
 
     /// Compares WAL contents with the leader's, because equal timeline IDs do not prove an equal history. If the WAL
     /// cannot be read, the result is unknown and only the IDs are used.
-    func bytes(
-        of part: SharedLog, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
-    ) async -> LogComparison {
+    func compareWAL(
+        of part: TimelineRange, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
+    ) async -> WALComparison {
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(source(leader), by: deadline, time: time)
-            let found = await WALBytes(wal: server.files.wal, leader: connection)
+            let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
+            let found = await WALComparator(wal: server.files.wal, leader: connection)
                 .compare(
                     part, ours: ours.filter { $0 > part.timeline }, theirs: theirs.filter { $0 > part.timeline },
                     by: deadline)
             await connection.close()
-            if case .unknown(let why) = found { logger.info("the WAL could not be compared with the leader's: \(why)") }
+            if case .unknown(let reason) = found { logger.info("the WAL could not be compared with the leader's: \(reason)") }
             return found
         } catch { return .unknown("\(error)") }
     }
@@ -127,12 +127,12 @@ package struct Rewind: Sendable {
     /// Returns the reason why the leader cannot serve as the source, or nil if it is a reachable primary. If
     /// `mayRefuse` is true, a rejected login is tolerated, because the replication connection provides enough
     /// information.
-    private func problem(
+    private func sourceProblem(
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
         do throws(SQLError) {
             let query = "SELECT pg_catalog.pg_is_in_recovery()"
-            let rows = try await SQLConnection.ask(source(leader), query, by: deadline, time: time)
+            let rows = try await SQLConnection.queryOnce(sourceConnection(leader), query, by: deadline, time: time)
             return rows.first?[0] == "f"
                 ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
         } catch {
@@ -145,7 +145,7 @@ package struct Rewind: Sendable {
     }
 
     /// Returns the connection string for pg_rewind's source server.
-    package func source(_ leader: ServerAddress) -> ConnectionString {
+    package func sourceConnection(_ leader: ServerAddress) -> ConnectionString {
         server.connection(toLeader: leader, as: server.rewindUser)
     }
 
@@ -158,9 +158,9 @@ package struct Rewind: Sendable {
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
             return "there is a backup_label: only an ordinary recovery can use it"
         }
-        await saveWaiting(by: deadline)
+        await archivePendingWAL(by: deadline)
         await archiving.clearStatus()
-        do throws(FileError) { try await ServerConfiguration(server).removeRecovery() } catch {
+        do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {
             return error.description
         }
         var options = await lastOptions()
@@ -173,13 +173,13 @@ package struct Rewind: Sendable {
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
-        let environment = await offPool { Postmaster.ignoringStalePid(in: data, programName: programs.serverName) }
+        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: programs.serverName) }
         do throws(ProgramError) {
             let result = try await programs.run(
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
             if result.isSuccess { return nil }
-            logger.error("Crash recovery finished with \(result.ending): \(result.errorOutput)")
-            return "crash recovery in single user mode: \(result.complaint)"
+            logger.error("Crash recovery finished with \(result.termination): \(result.errorOutput)")
+            return "crash recovery in single user mode: \(result.errorSummary)"
         } catch { return error.description }
     }
 
@@ -192,7 +192,7 @@ package struct Rewind: Sendable {
 
     static func options(postmasterOptions text: String) -> [String: String] {
         var options: [String: String] = [:]
-        for word in CommandWords(text)?.arguments ?? [] where word.hasPrefix("--") {
+        for word in ParsedCommand(text)?.arguments ?? [] where word.hasPrefix("--") {
             let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             if parts.count == 2 { options[String(parts[0]).replacing("-", with: "_")] = String(parts[1]) }
         }
@@ -204,22 +204,22 @@ package struct Rewind: Sendable {
     /// Ensures that a remote primary has completed a checkpoint since its promotion, which it does not publish. A
     /// superuser runs one, and other users only check for one (HA-239, HA-229). Returns an error message, or nil if the
     /// rewind can start.
-    func checkpoint(on remote: ServerAddress) async -> String? {
+    func ensureCheckpoint(on remote: ServerAddress) async -> String? {
         let isSuperuser = server.settings.rewind == nil
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(source(remote), by: soon, time: time)
+            let connection = try await SQLConnection.open(sourceConnection(remote), by: queryDeadline, time: time)
             defer { Task { await connection.close() } }
             if isSuperuser {
-                _ = try await connection.query("SET statement_timeout = 0", by: soon)
+                _ = try await connection.query("SET statement_timeout = 0", by: queryDeadline)
                 _ = try await connection.query("CHECKPOINT", by: time.now + .seconds(600))
                 return nil
             }
-            let rows = try await connection.query(Self.hasCheckpoint, by: soon)
+            let rows = try await connection.query(Self.hasCheckpointQuery, by: queryDeadline)
             return rows.first?[0] == "t" ? nil : "leader has not run a checkpoint yet"
         } catch { return "not accessible or not healthy: \(error)" }
     }
 
-    private static let hasCheckpoint = """
+    private static let hasCheckpointQuery = """
         SELECT NOT pg_catalog.pg_is_in_recovery() AND timeline_id = ('x' || pg_catalog.substr(
          pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8))::bit(32)::int
          FROM pg_catalog.pg_control_checkpoint()
@@ -231,18 +231,18 @@ package struct Rewind: Sendable {
     func run(
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
     ) async -> RewindOutcome {
-        await saveWaiting(by: deadline)
-        if let problem = await problem(with: leader, by: soon) { return .notNow(problem) }
+        await archivePendingWAL(by: deadline)
+        if let problem = await sourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         // pg_rewind would run crash recovery itself, but fails on a crashed replica, because single-user mode does not
         // support standby mode (HA-243).
-        if (try? await reader.read(by: soon))?.state.isUnclean == true,
+        if (try? await reader.read(by: queryDeadline))?.state.isUnclean == true,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
-            if Permission.current.isCalledOff || Task.isCancelled { return .cancelled }
-            return await settingsComplaint().map { .notNow($0) } ?? .failed(problem, isFinal: true)
+            if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
+            return await configurationError().map { .postponed($0) } ?? .failed(problem, isFinal: true)
         }
         await keep()
-        let connection = source(leader)
+        let connection = sourceConnection(leader)
         var environment = await ServerConfiguration(server).passfileEnvironment(for: connection)
         environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
@@ -252,14 +252,14 @@ package struct Rewind: Sendable {
         let failure: String
         var wasKilled = false
         do throws(ProgramError) {
-            let result = try await rewind(arguments(text, restore: restore), environment, restore, by: deadline)
+            let result = try await runPgRewind(arguments(text, restore: restore), environment, restore, by: deadline)
             if result.isSuccess {
-                if Self.sawSameTimeline(result.output + result.errorOutput) { return await refused(by: leader) }
-                await moveOn(connection)
+                if Self.reportsSameTimeline(result.output + result.errorOutput) { return await sameTimelineOutcome(for: leader) }
+                await advanceSourceWAL(connection)
                 return .rewound
             }
-            failure = "pg_rewind: \(result.complaint)"
-            if case .signalled = result.ending { wasKilled = true }
+            failure = "pg_rewind: \(result.errorSummary)"
+            if case .signalled = result.termination { wasKilled = true }
         } catch {
             if case .cancelled = error { return .cancelled }
             failure = error.description
@@ -268,68 +268,68 @@ package struct Rewind: Sendable {
         // a partially rewound directory, so pg_rewind has to run again.
         if wasKilled {
             logger.warning("pg_rewind was killed")
-        } else if await problem(with: leader, by: soon) == nil {
+        } else if await sourceProblem(with: leader, by: queryDeadline) == nil {
             logger.error("Failed to rewind from healthy primary: \(leader)")
             return .failed(failure, isFinal: true)
         } else {
             logger.warning("Failed to rewind because primary \(leader) become unreachable")
         }
         // The failed attempt might have damaged the control file (HA-401).
-        let canTryAgain = (try? await reader.read(by: soon))?.allowsRewind == true
+        let canTryAgain = (try? await reader.read(by: queryDeadline))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
     }
 
     /// Returns PostgreSQL's error about its settings and files. Such an error must be fixed, and must not cause the
     /// data to be discarded.
-    private func settingsComplaint() async -> String? {
+    private func configurationError() async -> String? {
         let launch = PostmasterLaunch(dataDirectory: server.files.data, configurationFile: server.files.configuration)
         return await PostmasterFailure(
-            launch: launch, programs: programs, version: server.version / 10000, formerList: nil
+            launch: launch, programs: programs, version: server.version / 10000, previousLogList: nil
         )
-        .settingsComplaint(by: soon)
+        .configurationError(by: queryDeadline)
     }
 
     /// Returns whether pg_rewind did nothing because both control files show the same timeline, which is all that it
     /// compares.
-    static func sawSameTimeline(_ output: String) -> Bool {
+    static func reportsSameTimeline(_ output: String) -> Bool {
         output.contains("source and target cluster are on the same timeline")
     }
 
     /// Returns the outcome after pg_rewind did nothing. A retry can succeed only if the leader's control data still
     /// predates its promotion.
-    private func refused(by leader: ServerAddress) async -> RewindOutcome {
+    private func sameTimelineOutcome(for leader: ServerAddress) async -> RewindOutcome {
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(source(leader), by: soon, time: time)
-            let rows = try await connection.query(Self.hasCheckpoint, by: soon)
+            let connection = try await SQLConnection.open(sourceConnection(leader), by: queryDeadline, time: time)
+            let rows = try await connection.query(Self.hasCheckpointQuery, by: queryDeadline)
             await connection.close()
-            guard rows.first?[0] == "t" else { return .notNow("leader has not run a checkpoint yet") }
-        } catch { return .notNow("the leader is not accessible: \(error)") }
+            guard rows.first?[0] == "t" else { return .postponed("leader has not run a checkpoint yet") }
+        } catch { return .postponed("the leader is not accessible: \(error)") }
         return .failed("pg_rewind can't tell our timeline from the leader's: it has the same number", isFinal: true)
     }
 
     /// Writes a WAL record on the source. A rewound server must recover up to the source's insert LSN, which after a
     /// segment switch lies past a page header that is not yet written. Without another record, the server would never
     /// accept connections.
-    private func moveOn(_ source: ConnectionString) async {
+    private func advanceSourceWAL(_ source: ConnectionString) async {
         var source = source
         source["options"] = "-c synchronous_commit=off"
-        guard let connection = try? await SQLConnection.open(source, by: soon, time: time) else { return }
-        _ = try? await connection.query("SELECT pg_catalog.txid_current()", by: soon)
+        guard let connection = try? await SQLConnection.open(source, by: queryDeadline, time: time) else { return }
+        _ = try? await connection.query("SELECT pg_catalog.txid_current()", by: queryDeadline)
         await connection.close()
     }
 
     /// The deadline for one short query within a long job.
-    private var soon: Moment { time.now + .seconds(10) }
+    private var queryDeadline: Moment { time.now + .seconds(10) }
 
     /// Runs pg_rewind, and retries for as long as it fails only on a WAL segment that can be fetched from the archive.
-    private func rewind(
+    private func runPgRewind(
         _ arguments: [String], _ environment: [String: String], _ restore: String, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
         var fetched: Set<String> = []
         while true {
             let result = try await programs.run(
                 .rewind, arguments, environment: environment, english: true, by: deadline)
-            logger.info("pg_rewind exit code=\(result.ending)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
+            logger.info("pg_rewind exit code=\(result.termination)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
                 let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
                 fetched.insert(segment).inserted, try await fetch(segment, restore, by: deadline)
@@ -338,13 +338,13 @@ package struct Rewind: Sendable {
     }
 
     /// The timeout for fetching one segment, which might come from a slow remote archive.
-    private static let restorePatience: Duration = .seconds(600)
+    private static let restoreTimeout: Duration = .seconds(600)
 
     private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
-        let line = ArchiveCommand.text(restore, path: server.files.wal.appending(segment).string, file: segment)
-        guard let words = CommandWords(line) else { return false }
+        let line = ArchiveCommand.expand(restore, path: server.files.wal.appending(segment).string, file: segment)
+        guard let words = ParsedCommand(line) else { return false }
         logger.info("Trying to fetch the missing wal: \(line)")
-        let limit = min(deadline, time.now + Self.restorePatience)
+        let limit = min(deadline, time.now + Self.restoreTimeout)
         do throws(ProgramError) {
             let result = try await programs.run(words.executable, words.arguments, by: limit)
             if !result.isSuccess { logger.info("Failed to fetch WAL segment \(segment) required for pg_rewind") }

@@ -56,8 +56,8 @@ final class Rewinder {
         guard let (position, isStopped) = await findEndOfWAL(rewind) else {
             return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
-        switch await rewind.check(position, isStopped: isStopped, against: leader, by: time.now + .seconds(10)) {
-        case .same:
+        switch await rewind.checkDivergence(position, isStopped: isStopped, against: leader, by: time.now + .seconds(10)) {
+        case .notDiverged:
             // A former primary also records the outcome of a failover in which nothing was lost.
             if isStopped, case .formerPrimary = position {
                 await lostWAL.preserveLostWAL(comparedWith: leader, called: name)
@@ -69,7 +69,7 @@ final class Rewinder {
             return .diverged
         case .forked(let reason):
             log.error("this server has another timeline of the same number as \(name): \(reason)")
-            return .needsCopy(reason)
+            return .needsReinit(reason)
         case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
         case .unknown(let reason): return .unknown(reason)
         }
@@ -77,7 +77,7 @@ final class Rewinder {
 
     /// Runs crash recovery first if the server has crashed, because only recovery finds the end of its WAL (HA-077, HA-235).
     private func findEndOfWAL(_ rewind: Rewind) async -> (LocalPosition, isStopped: Bool)? {
-        if let running = try? await connections.status.running(by: time.now + .seconds(2)) {
+        if let running = try? await connections.status.queryRunningServer(by: time.now + .seconds(2)) {
             return LocalPosition(running).map { ($0, isStopped: false) }
         }
         guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)) else { return nil }
@@ -94,7 +94,7 @@ final class Rewinder {
     /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
     private func eraseTornRecord(_ server: LocalServer, leader: ServerAddress) async {
         let deadline = time.now + .seconds(5)
-        guard let running = try? await connections.status.running(by: deadline), let standby = running.standby,
+        guard let running = try? await connections.status.queryRunningServer(by: deadline), let standby = running.standby,
             standby.position > standby.replayed, let size = await connections.walSegmentSize(by: deadline),
             let record = await TornRecord.find(
                 on: running, segmentSize: size, leader: instance.settings.replicationConnection(to: leader),
@@ -102,13 +102,13 @@ final class Rewinder {
             // restore_command can bring the record back, and that must not cause a restart loop.
             record != lastErasedRecord
         else { return }
-        log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.position)")
+        log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn)")
         do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
             return log.error("\(error)")
         }
         // Replay must not have passed the record between the query and the shutdown.
         guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)),
-            control.state == .shutDownInRecovery, (control.minimumRecoveryEnd ?? .zero) <= record.position
+            control.state == .shutDownInRecovery, (control.minimumRecoveryEnd ?? .zero) <= record.lsn
         else { return }
         lastErasedRecord = record
         do throws(FileError) {
@@ -119,12 +119,12 @@ final class Rewinder {
     // MARK: rewinding
 
     func rewind(from leader: Member) async -> RewindOutcome {
-        guard let endpoint = leader.endpoint else { return .notNow("\(leader.name) has not said where it is") }
+        guard let endpoint = leader.endpoint else { return .postponed("\(leader.name) has not said where it is") }
         return await rewind(from: ServerAddress(endpoint), needsCheckpoint: false)
     }
 
     func rewind(from remote: RemoteSource) async -> RewindOutcome {
-        guard let address = ServerAddress(remote) else { return .notNow("standby_cluster names no server") }
+        guard let address = ServerAddress(remote) else { return .postponed("standby_cluster names no server") }
         return await rewind(from: address, needsCheckpoint: true)
     }
 
@@ -132,14 +132,14 @@ final class Rewinder {
     ///   has completed one since its promotion.
     private func rewind(from source: ServerAddress, needsCheckpoint: Bool) async -> RewindOutcome {
         guard let server = try? await instance.server() else {
-            return .notNow("the version of the data directory is not known")
+            return .postponed("the version of the data directory is not known")
         }
         let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
         var outcome: RewindOutcome
-        if needsCheckpoint, let problem = await rewind.checkpoint(on: source) {
-            outcome = .notNow("Can not use remote_member for rewind: \(problem)")
+        if needsCheckpoint, let problem = await rewind.ensureCheckpoint(on: source) {
+            outcome = .postponed("Can not use remote_member for rewind: \(problem)")
         } else if waitsForDiskSpace, let path = await offPool({ FullVolume.find(server.files) }) {
-            outcome = .notNow("the volume of \"\(path)\" is full")
+            outcome = .postponed("the volume of \"\(path)\" is full")
         } else {
             await preparer.removeEmptyLockFiles()
             outcome = await rewind.run(from: source) {
@@ -153,7 +153,7 @@ final class Rewinder {
         }
         obstacle =
             switch outcome {
-            case .notNow(let reason), .failed(let reason, isFinal: false): reason
+            case .postponed(let reason), .failed(let reason, isFinal: false): reason
             case .rewound, .cancelled, .failed: nil
             }
         return outcome

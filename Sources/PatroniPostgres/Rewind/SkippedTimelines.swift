@@ -13,7 +13,7 @@ import SystemPackage
 enum SkippedTimelines {
     private static let reason = "given to another promotion"
 
-    static func isOurs(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == reason }
+    static func isPlaceholder(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == reason }
 
     /// Writes the placeholders. Call this immediately before the promotion, because a starting replica would try to
     /// follow their timeline. This call blocks.
@@ -31,9 +31,9 @@ enum SkippedTimelines {
     static func removeUnused(in wal: FilePath) throws(FileError) -> [Timeline] {
         var removed: [Timeline] = []
         for timeline in HistoryFile.timelines(in: wal).sorted(by: >) {
-            guard let found = HistoryFile.read(timeline, in: wal), isOurs(found.history) else { break }
+            guard let found = HistoryFile.read(timeline, in: wal), isPlaceholder(found.history) else { break }
             try DurableFile.remove(found.path)
-            for state in [HistoryMark.ready, .done] { try state.remove(timeline, in: wal.appending("archive_status")) }
+            for state in [HistoryArchiveStatus.ready, .done] { try state.remove(timeline, in: wal.appending("archive_status")) }
             removed.append(timeline)
         }
         return removed

@@ -14,7 +14,7 @@ import SystemPackage
 /// no divergence.
 struct TornRecord: Sendable, Hashable {
     var timeline: Timeline
-    var position: LSN
+    var lsn: LSN
     var segmentSize: UInt64
 
     private static let pageSize: UInt64 = 8192
@@ -32,24 +32,24 @@ struct TornRecord: Sendable, Hashable {
         guard requested > progress.replayed,
             let connection = try? await SQLConnection.open(leader, by: deadline, time: time),
             let identity = try? await ReplicationCommands.identify(connection, by: deadline),
-            identity.timeline > timeline, identity.position < requested,
+            identity.timeline > timeline, identity.lsn < requested,
             let text = try? await ReplicationCommands.timelineHistory(identity.timeline, on: connection, by: deadline)
         else { return nil }
         let history: TimelineHistory? = TimelineHistory(historyFile: text)
         guard history?.rows.first(where: { $0.timeline == timeline })?.switchpoint == progress.replayed else {
             return nil
         }
-        return TornRecord(timeline: timeline, position: progress.replayed, segmentSize: segmentSize)
+        return TornRecord(timeline: timeline, lsn: progress.replayed, segmentSize: segmentSize)
     }
 
     /// Sets the record's length to zero, which marks the end of WAL and needs no free space. The server must be
     /// stopped. This call blocks.
     func erase(in walDirectory: FilePath) throws(FileError) {
-        let piece = WALPiece(start: position, count: 4)
-        let path = walDirectory.appending(piece.file(timeline, segment: segmentSize))
+        let piece = WALRange(start: lsn, count: 4)
+        let path = walDirectory.appending(piece.fileName(timeline, segment: segmentSize))
         var offset = piece.offset(segment: segmentSize)
         // A record that starts a page follows the page header, which is longer on the first page of a segment.
-        if position.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
+        if lsn.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
         let file = open(path.string, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path, .last) }
         defer { close(file) }

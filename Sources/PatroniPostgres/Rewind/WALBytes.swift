@@ -8,93 +8,93 @@ import PatroniSupport
 import SystemPackage
 
 /// A short byte range of WAL within one segment.
-struct WALPiece: Sendable, Hashable {
+struct WALRange: Sendable, Hashable {
     var start: LSN
     var count: Int
 
     /// Returns the ranges to compare between two LSNs: the first record and the last page.
-    static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [WALPiece] {
+    static func samples(from begin: LSN, to end: LSN, segment: UInt64) -> [WALRange] {
         guard begin < end, segment > 0 else { return [] }
-        var pieces: [WALPiece] = []
+        var pieces: [WALRange] = []
         if begin > .zero {
             let reach = min(begin.rawValue + 1024, end.rawValue, (begin.rawValue / segment + 1) * segment)
-            pieces.append(WALPiece(start: begin, count: Int(reach - begin.rawValue)))
+            pieces.append(WALRange(start: begin, count: Int(reach - begin.rawValue)))
         }
         let last = (end.rawValue - 1) / segment * segment
         let start = max(begin.rawValue, last, end.rawValue > 8192 ? end.rawValue - 8192 : 0)
-        pieces.append(WALPiece(start: LSN(start), count: Int(end.rawValue - start)))
+        pieces.append(WALRange(start: LSN(start), count: Int(end.rawValue - start)))
         return pieces
     }
 
     /// Returns the name of the segment file that contains the range on `timeline`.
-    func file(_ timeline: Timeline, segment: UInt64) -> String {
+    func fileName(_ timeline: Timeline, segment: UInt64) -> String {
         let number = start.rawValue / segment
         let perName = 0x1_0000_0000 / segment
-        return timeline.rawValue.inFileName + (number / perName).inFileName + (number % perName).inFileName
+        return timeline.rawValue.walFileNameComponent + (number / perName).walFileNameComponent + (number % perName).walFileNameComponent
     }
 
     func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
 }
 
 /// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
-struct WALBytes {
+struct WALComparator {
     let wal: FilePath
     let leader: SQLConnection
 
-    private static let segmentSize = """
+    private static let segmentSizeQuery = """
         SELECT pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')) AS size
         """
-    private static let bytes = """
+    private static let readFileQuery = """
         SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes
         """
 
     /// Compares samples of `part` on both servers. `ours` and `theirs` are later timelines under whose names the local
     /// server and the leader might have a copy of the same segment.
     func compare(
-        _ part: SharedLog, ours: [Timeline], theirs: [Timeline], by deadline: Moment
-    ) async -> LogComparison {
+        _ part: TimelineRange, ours: [Timeline], theirs: [Timeline], by deadline: Moment
+    ) async -> WALComparison {
         do throws(SQLError) {
-            guard let size = try await leader.query(Self.segmentSize, by: deadline).first?.int("size"), size > 0 else {
+            guard let size = try await leader.query(Self.segmentSizeQuery, by: deadline).first?.int("size"), size > 0 else {
                 return .unknown("the leader does not tell the size of its WAL files")
             }
-            var answer = LogComparison.unknown("the WAL of timeline \(part.timeline) is gone")
-            for piece in WALPiece.pieces(from: part.begin, to: part.end, segment: UInt64(size)) {
-                guard let own = await own(piece, [part.timeline] + ours, UInt64(size), by: deadline),
+            var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is gone")
+            for range in WALRange.samples(from: part.begin, to: part.end, segment: UInt64(size)) {
+                guard let own = await readLocal(range, [part.timeline] + ours, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
-                    let other = try await other(piece, [part.timeline] + theirs, UInt64(size), by: deadline)
+                    let other = try await readRemote(range, [part.timeline] + theirs, UInt64(size), by: deadline)
                 else { continue }
-                if own != other { return .different(at: piece.start) }
-                answer = .equal
+                if own != other { return .different(at: range.start) }
+                result = .equal
             }
-            return answer
+            return result
         } catch { return .unknown("\(error)") }
     }
 
-    private func own(
-        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+    private func readLocal(
+        _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
-            let path = wal.appending(piece.file(timeline, segment: segment))
+            let path = wal.appending(range.fileName(timeline, segment: segment))
             let read = await offPool(by: deadline) {
-                try? FileReading.part(of: path, from: piece.offset(segment: segment), count: piece.count)
+                try? FileReading.part(of: path, from: range.offset(segment: segment), count: range.count)
             }
-            if let bytes = read ?? nil, bytes.count == piece.count { return bytes }
+            if let bytes = read ?? nil, bytes.count == range.count { return bytes }
         }
         return nil
     }
 
     /// Reads the range from the leader. Returns nil if no file contains all of it.
-    private func other(
-        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+    private func readRemote(
+        _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
             let rows = try await leader.query(
-                Self.bytes,
+                Self.readFileQuery,
                 [
-                    "pg_wal/" + piece.file(timeline, segment: segment), "\(piece.offset(segment: segment))",
-                    "\(piece.count)",
+                    "pg_wal/" + range.fileName(timeline, segment: segment), "\(range.offset(segment: segment))",
+                    "\(range.count)",
                 ], by: deadline)
-            if let found = rows.first?.bytes("bytes"), found.count == piece.count { return found }
+            if let found = rows.first?.bytes("bytes"), found.count == range.count { return found }
         }
         return nil
     }

@@ -6,40 +6,40 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct WalArchiving: Sendable {
+struct OfflineWALArchiver: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
     let logger: Logger
     var time: any TimeSource = SystemTime()
 
     /// The base timeout per file, which is longer than a working archive needs for a segment of the default size.
-    var patience: Duration = .seconds(20)
+    var baseTimeout: Duration = .seconds(20)
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
-    private static let slowest = 4 << 20
+    private static let minimumBytesPerSecond = 4 << 20
 
     /// Archives the pending files if that is possible without a running server, and otherwise logs a warning.
-    func saveWaiting(_ archive: WalArchive, by deadline: Moment) async {
+    func archivePending(_ archive: ArchiveMethod, by deadline: Moment) async {
         switch archive {
         case .off: return
         case .command(let command): await archiveReady(command, by: deadline)
-        case .library: await reportWaiting("only a running server can use archive_library")
-        case .unknown: await reportWaiting("`postgres -C` did not tell the archive_command")
+        case .library: await warnAboutPendingFiles("only a running server can use archive_library")
+        case .unknown: await warnAboutPendingFiles("`postgres -C` did not tell the archive_command")
         }
     }
 
-    private func reportWaiting(_ why: String) async {
-        let waiting = await ready()
-        if waiting.isEmpty { return }
-        logger.warning("\(waiting.count) files wait for the archive and stay where they are: \(why)")
+    private func warnAboutPendingFiles(_ reason: String) async {
+        let pending = await pendingFiles()
+        if pending.isEmpty { return }
+        logger.warning("\(pending.count) files wait for the archive and stay where they are: \(reason)")
     }
 
     /// Runs the archive command for every file marked `.ready` and marks it `.done`. These can be the only copies,
     /// because the new primary might have recycled the segments. Failures are only logged. After a timeout the
     /// remaining files are skipped, because the server must rejoin even without the archive.
     func archiveReady(_ command: String, by deadline: Moment) async {
-        let waiting = await ready()
-        for (index, file) in waiting.enumerated() {
-            let limit = min(deadline, time.now + (await patience(with: file)))
+        let pending = await pendingFiles()
+        for (index, file) in pending.enumerated() {
+            let limit = min(deadline, time.now + (await timeout(for: file)))
             do throws(ProgramError) {
                 if let problem = try await run(command, for: file, by: limit) {
                     logger.info("Failed to archive WAL segment \(file): \(problem)")
@@ -51,7 +51,7 @@ struct WalArchiving: Sendable {
                     logger.warning(
                         """
                         archive_command has not ended in time for \(file) and was stopped: going on without the archive, \
-                        which lacks \(waiting.count - index) files of this server
+                        which lacks \(pending.count - index) files of this server
                         """)
                     return
                 }
@@ -61,11 +61,11 @@ struct WalArchiving: Sendable {
         }
     }
 
-    private func patience(with file: String) async -> Duration {
-        let (path, patience) = (files.wal.appending(file), patience)
+    private func timeout(for file: String) async -> Duration {
+        let (path, timeout) = (files.wal.appending(file), baseTimeout)
         return await offPool { () -> Duration in
             var info = stat()
-            return patience + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.slowest : 0)
+            return timeout + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.minimumBytesPerSecond : 0)
         }
     }
 
@@ -78,45 +78,45 @@ struct WalArchiving: Sendable {
 
     private func run(_ command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> String? {
         // As in PostgreSQL, the path is relative, so that the shell does not interpret the name of the data directory.
-        let line = ArchiveCommand.text(command, path: "pg_wal/\(file)", file: file)
+        let line = ArchiveCommand.expand(command, path: "pg_wal/\(file)", file: file)
         logger.info("Trying to archive \(file): \(line)")
         // Like PostgreSQL, this runs the command through a shell in the data directory, because it can use relative
         // paths (HA-402).
         let result = try await programs.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.data.string, line], by: deadline)
-        return result.isSuccess ? nil : result.complaint
+        return result.isSuccess ? nil : result.errorSummary
     }
 
     /// Returns the existing files that are marked `.ready` in the archiver's order: history files first, then oldest
     /// first.
-    func ready() async -> [String] {
+    func pendingFiles() async -> [String] {
         let files = files
         return await offPool { () -> [String] in
             let names = (try? FileReading.names(in: files.archiveStatus)) ?? []
-            let waiting = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
-                Self.isArchived(name) && FileReading.exists(files.wal.appending(name))
+            let pending = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
+                Self.isArchivable(name) && FileReading.exists(files.wal.appending(name))
             }
-            return waiting.filter(Self.isHistory) + waiting.filter { !Self.isHistory($0) }
+            return pending.filter(Self.isHistory) + pending.filter { !Self.isHistory($0) }
         }
     }
 
     /// Returns whether the archiver handles a file with this name: a segment, a timeline history file or a backup
     /// history file.
-    static func isArchived(_ name: String) -> Bool {
+    static func isArchivable(_ name: String) -> Bool {
         isSegment(name) || isHistory(name)
             || name.hasSuffix(".backup") && name.utf8.count > 24 && isSegment(String(name.prefix(24)))
     }
 
     static func isHistory(_ name: String) -> Bool {
-        name.hasSuffix(".history") && name.utf8.count == 16 && isNumber(name.prefix(8))
+        name.hasSuffix(".history") && name.utf8.count == 16 && isUppercaseHex(name.prefix(8))
     }
 
     static func isSegment(_ name: String) -> Bool {
         let base = name.hasSuffix(".partial") ? name.dropLast(8) : name[...]
-        return base.utf8.count == 24 && isNumber(base)
+        return base.utf8.count == 24 && isUppercaseHex(base)
     }
 
-    private static func isNumber(_ text: Substring) -> Bool { text.allSatisfy { $0.isHexDigit && !$0.isLowercase } }
+    private static func isUppercaseHex(_ text: Substring) -> Bool { text.allSatisfy { $0.isHexDigit && !$0.isLowercase } }
 
     private func markDone(_ file: String) async {
         let (files, logger) = (files, logger)

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-struct WalDump: Sendable {
+struct WALDump: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
 
@@ -19,18 +19,18 @@ struct WalDump: Sendable {
     /// the record.
     static func end(ofLastRecord position: LSN, output: String, errors: String) -> LSN? {
         let records = output.split(separator: "\n")
-        let complaints = errors.split(separator: "\n")
-        guard records.count == 1, complaints.count == 1, WALRecord(String(records[0]))?.position == position else {
+        let errorLines = errors.split(separator: "\n")
+        guard records.count == 1, errorLines.count == 1, WALDumpRecord(String(records[0]))?.lsn == position else {
             return nil
         }
         // In "error in WAL record at A: … at B", A is the start of the record and B is its end. The wording depends on
         // the version and on the contents of a recycled segment. The LSN format also varies: version 19 and later print
         // 0/182E298 as 0/0182E298.
-        let words = complaints[0].split(separator: " ")
-        let places = zip(words, words.dropFirst()).filter { $0.0 == "at" || $0.0 == "LSN" }.compactMap { pair in
+        let words = errorLines[0].split(separator: " ")
+        let lsns = zip(words, words.dropFirst()).filter { $0.0 == "at" || $0.0 == "LSN" }.compactMap { pair in
             LSN(String(pair.1.prefix { $0.isHexDigit || $0 == "/" }))
         }
-        guard places.count > 1, places.first == position else { return nil }
-        return places.last
+        guard lsns.count > 1, lsns.first == position else { return nil }
+        return lsns.last
     }
 }

@@ -1,7 +1,7 @@
 // Splits a configured command line into words by POSIX shell rules, without starting a shell.
 
 /// An executable and its initial arguments, parsed from the configuration.
-package struct CommandWords: Sendable, Hashable {
+package struct ParsedCommand: Sendable, Hashable {
     package var executable: String
     package var arguments: [String]
 
@@ -60,7 +60,7 @@ package struct CommandWords: Sendable, Hashable {
 package enum ArchiveCommand {
     /// Replaces `%p` with the file's path, `%f` with its name, `%r` with the oldest required file and `%%` with a
     /// percent sign.
-    package static func text(_ template: String, path: String, file: String) -> String {
+    package static func expand(_ template: String, path: String, file: String) -> String {
         var out = ""
         var rest = Substring(template)
         while let character = rest.popFirst() {

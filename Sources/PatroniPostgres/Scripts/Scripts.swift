@@ -8,43 +8,43 @@ import PatroniPorts
 import PatroniSupport
 
 /// Runs a member's callbacks and hooks with the current configuration.
-actor Scripts: RoleCallbacks {
+actor ScriptRunner: RoleCallbacks {
     private let scope: String
     private let programs: PostgresPrograms
     private let time: any TimeSource
     private let logger: Logger
     private var settings: PostgresSettings
-    private var running: Task<Void, Never>?
+    private var callbackTask: Task<Void, Never>?
     /// The `on_reload` callback. It neither terminates other callbacks nor is terminated by them (HA-306, HA-406).
-    private var reloading: Task<Void, Never>?
+    private var reloadCallbackTask: Task<Void, Never>?
 
     init(scope: String, _ settings: PostgresSettings, time: any TimeSource, logger: Logger) {
         self.scope = scope
         self.settings = settings
         self.time = time
         self.logger = logger
-        programs = PostgresPrograms(binDirectory: settings.binDirectory, programNames: settings.programNames)
+        programs = PostgresPrograms(binDirectory: settings.binDirectory, programNames: settings.binaryNames)
     }
 
     func update(_ settings: PostgresSettings) { self.settings = settings }
 
     // MARK: callbacks
 
-    func started(as role: MemberRole) { call("on_start", role) }
-    func stopped(as role: MemberRole) { call("on_stop", role) }
-    func restarted(as role: MemberRole) { call("on_restart", role) }
-    func reloaded(as role: MemberRole) { call("on_reload", role) }
-    func roleChanged(to role: MemberRole) { call("on_role_change", role) }
+    func didStart(as role: MemberRole) { startCallback("on_start", role) }
+    func didStop(as role: MemberRole) { startCallback("on_stop", role) }
+    func didRestart(as role: MemberRole) { startCallback("on_restart", role) }
+    func didReload(as role: MemberRole) { startCallback("on_reload", role) }
+    func didChangeRole(to role: MemberRole) { startCallback("on_role_change", role) }
 
     /// Starts `<command> <action> <role> <scope>` without waiting for it. A callback that is still running is first
     /// terminated with its children (HA-308).
-    private func call(_ action: String, _ role: MemberRole) {
+    private func startCallback(_ action: String, _ role: MemberRole) {
         guard let command = settings.callbacks[action], !command.isEmpty else { return }
-        guard let words = CommandWords(command) else {
+        guard let words = ParsedCommand(command) else {
             return logger.error("callback \(action): can't make out the words of: \(command)")
         }
         let isReload = action == "on_reload"
-        let previous = isReload ? reloading : running
+        let previous = isReload ? reloadCallbackTask : callbackTask
         previous?.cancel()
         let task = Task { [programs, logger, scope] in
             // The new callback starts only after the previous one has exited.
@@ -57,13 +57,13 @@ actor Scripts: RoleCallbacks {
                 logger.error("callback failed: \(error)")
             }
         }
-        if isReload { reloading = task } else { running = task }
+        if isReload { reloadCallbackTask = task } else { callbackTask = task }
     }
 
     /// Waits until the running callbacks have exited.
     func drain() async {
-        await running?.value
-        await reloading?.value
+        await callbackTask?.value
+        await reloadCallbackTask?.value
     }
 
     // MARK: hooks
@@ -71,18 +71,18 @@ actor Scripts: RoleCallbacks {
     /// Runs the `pre_promote` script. Returns an error message if it fails, which cancels the promotion (HA-309).
     func runPrePromote() async -> String? {
         guard let command = settings.prePromote, !command.isEmpty else { return nil }
-        guard let words = CommandWords(command) else { return "malformed: \(command)" }
+        guard let words = ParsedCommand(command) else { return "malformed: \(command)" }
         do throws(ProgramError) {
             let result = try await programs.run(
                 words.executable, words.arguments, output: .inherited, by: .distantFuture)
-            return result.isSuccess ? nil : "pre_promote ended with \(result.ending)"
+            return result.isSuccess ? nil : "pre_promote ended with \(result.termination)"
         } catch { return "pre_promote: \(error)" }
     }
 
     /// Runs the `before_stop` script and ignores its result (HA-310). A hung script must not keep a primary running, so
     /// it gets half of the remaining time and at most one minute.
     func runBeforeStop(stopDeadline: Moment?) async {
-        guard let command = settings.beforeStop, let words = CommandWords(command) else { return }
+        guard let command = settings.beforeStop, let words = ParsedCommand(command) else { return }
         let limit = time.now + .seconds(60)
         let half = stopDeadline.map { time.now + ($0 - time.now) / 2 } ?? limit
         _ = try? await programs.run(

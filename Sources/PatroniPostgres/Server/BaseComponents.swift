@@ -14,7 +14,7 @@ package struct BaseComponents {
     package let tracker: PostmasterTracker
     package let connections: ServerConnections
     package let writer: ConfigurationWriter
-    let scripts: Scripts
+    let scripts: ScriptRunner
     /// Kills the server if the agent cannot stop it in time.
     let fencer: FencerGuard?
     /// A component yields to this continuation to start an HA cycle immediately.
@@ -30,7 +30,7 @@ package struct BaseComponents {
         log = logger
         fencer = guards?.fencer
         (changeStream, changes) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        scripts = Scripts(
+        scripts = ScriptRunner(
             scope: configuration.scope, configuration.postgres, time: time,
             logger: Logger(label: "\(logger.label).callback_executor"))
         instance = LocalInstance(configuration, cluster: cluster, programs: programs, time: time)

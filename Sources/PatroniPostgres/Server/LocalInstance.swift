@@ -32,7 +32,7 @@ package final class LocalInstance {
         self.programs =
             programs
             ?? PostgresPrograms(
-                binDirectory: configuration.postgres.binDirectory, programNames: configuration.postgres.programNames)
+                binDirectory: configuration.postgres.binDirectory, programNames: configuration.postgres.binaryNames)
         self.time = time
     }
 
@@ -62,7 +62,7 @@ package final class LocalInstance {
     func update(_ settings: PostgresSettings, cluster: ClusterSettings) {
         self.settings = settings
         self.cluster = cluster
-        (programs.binDirectory, programs.programNames) = (settings.binDirectory, settings.programNames)
+        (programs.binDirectory, programs.programNames) = (settings.binDirectory, settings.binaryNames)
         revision += 1
     }
 
@@ -79,10 +79,10 @@ package final class LocalInstance {
             let major = Int(word.prefix { $0.isNumber })
         else {
             throw JobFailure(
-                "\(programs.path(.postgres)) does not tell its version: \(result.complaint); is postgresql.bin_dir right?"
+                "\(programs.path(.postgres)) does not tell its version: \(result.errorSummary); is postgresql.bin_dir right?"
             )
         }
-        if let obstacle = OldestVersion.obstacle(major) { throw JobFailure(obstacle) }
+        if let obstacle = OldestVersion.unsupportedReason(major) { throw JobFailure(obstacle) }
         version = major * 10000
     }
 

@@ -15,7 +15,7 @@ struct PostmasterController {
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
-    private let scripts: Scripts
+    private let scripts: ScriptRunner
     private let time: any TimeSource
     private let log: Logger
     private let configuration: ConfigurationManager
@@ -45,7 +45,7 @@ struct PostmasterController {
         guard let postmaster = await tracker.discover(by: deadline) else { return }
         configuration.recordAdoption()
         await postmaster.withdrawPromotion()
-        let address = await postmaster.place(unlike: instance.settings.place, by: deadline)
+        let address = await postmaster.listenSettings(differingFrom: instance.settings.listenSettings, by: deadline)
         if let address {
             log.warning("PostgreSQL listens on port \(address.port) until it is restarted: its settings have changed")
         }
@@ -63,7 +63,7 @@ struct PostmasterController {
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
-        if let refusal = Permission.current.refusal(at: time.now) {
+        if let refusal = JobToken.current.refusal(at: time.now) {
             throw JobFailure("PostgreSQL was not stopped: \(refusal)")
         }
         await connections.closeAll()
@@ -80,13 +80,13 @@ struct PostmasterController {
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
         do throws(SQLError) {
-            try await SQLConnection.ask(connections.maintenanceParameters, "CHECKPOINT", by: deadline, time: time)
+            try await SQLConnection.queryOnce(connections.maintenanceParameters, "CHECKPOINT", by: deadline, time: time)
         } catch { throw JobFailure(error.description) }
     }
 
-    func suspend() async { await tracker.postmaster?.hold(time: time) }
+    func suspend() async { await tracker.postmaster?.suspend(time: time) }
 
-    func resume(before end: Moment?) async -> Bool { await tracker.postmaster?.goOn(before: end, time: time) ?? true }
+    func resume(before end: Moment?) async -> Bool { await tracker.postmaster?.resume(before: end, time: time) ?? true }
 
     func hasRunningProcesses() async -> Bool { await tracker.postmaster?.hasRunningProcesses() ?? false }
 }

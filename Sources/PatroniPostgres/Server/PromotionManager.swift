@@ -75,7 +75,7 @@ final class PromotionManager {
             throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why")
         }
         // This case occurs when the agent exits in maintenance mode. The server completes the promotion by itself.
-        if Permission.current.isCalledOff { throw JobFailure("called off during the promotion") }
+        if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
         // The server must be stopped, because the promotion could complete after another member has become the leader.
         try await shutdown.shutDown(postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryTimeout)
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
@@ -103,9 +103,9 @@ final class PromotionManager {
                 writer.invalidateRecovery()
                 return true
             }
-            if Permission.current.isCalledOff { return false }
+            if JobToken.current.isCancelled { return false }
             if time.now > nextSignal {
-                try? postmaster.nudge()
+                try? postmaster.wakeStartupProcess()
                 nextSignal = time.now + .milliseconds(200)
             }
             await time.sleep(until: time.now + .milliseconds(5))
@@ -115,7 +115,7 @@ final class PromotionManager {
 
     /// If the server rejects the agent's connection, the result comes from `pg_control`, which changes at the same moment.
     private func acceptsWrites() async -> Bool {
-        do throws(SQLError) { return try await connections.status.running(by: time.now + .seconds(2)).isPrimary } catch
+        do throws(SQLError) { return try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary } catch
         {
             guard LoginRefusal(error) != nil else { return false }
             if (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction {

@@ -61,12 +61,12 @@ struct ServerLauncher {
         }
         await lostWAL.serverWillStart(server, asReplica: recovery != nil)
         parameters = await raiseForExistingSlots(parameters, &pending)
-        try await launch(server, WantedConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
+        try await launch(server, DesiredConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
         restarts.replace(with: pending)
     }
 
     /// Writes `desired` to the configuration files, launches the postmaster and waits until it accepts connections.
-    func launch(_ server: LocalServer, _ desired: WantedConfiguration, timeout: Duration) async throws(JobFailure) {
+    func launch(_ server: LocalServer, _ desired: DesiredConfiguration, timeout: Duration) async throws(JobFailure) {
         restarts.replace(with: PendingRestart())
         await connections.reconfigure(runningAddress: nil)
         let parameters = desired.parameters
@@ -78,7 +78,7 @@ struct ServerLauncher {
             dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.configuration,
             options: ServerParameters.options(parameters), isOrphan: true)
         let asPrimary = desired.recovery == nil
-        let previousLogList = await PostmasterFailure.logList(in: launch.dataDirectory)
+        let previousLogList = await PostmasterFailure.logListStamp(in: launch.dataDirectory)
         let started = try await tracker.spawn(launch, asPrimary: asPrimary)
         configuration.recordLaunch()
         log.info("postmaster pid=\(started.pid)")
@@ -87,7 +87,7 @@ struct ServerLauncher {
         switch outcome {
         case .ready: await backUpConfigurationFiles(parameters, server)
         case .stillStarting:
-            if Permission.current.isCalledOff { throw JobFailure("called off while starting") }
+            if JobToken.current.isCancelled { throw JobFailure("called off while starting") }
             log.warning("PostgreSQL is still starting after \(timeout.wholeSeconds) s")
         case .exited(let status):
             let failure = await diagnoseFailedStart(launch, server, status: status, previousLogList: previousLogList)
@@ -108,9 +108,9 @@ struct ServerLauncher {
         await tracker.withDiscoverySuspended {
             let failure = PostmasterFailure(
                 launch: launch, programs: instance.programs, version: server.version / 10000,
-                formerList: previousLogList)
+                previousLogList: previousLogList)
             // The deadline is short, because a leader that cannot start releases the leader lock only afterwards.
-            return JobFailure(await failure.text(status: status, by: time.now + .seconds(3)))
+            return JobFailure(await failure.message(status: status, by: time.now + .seconds(3)))
         }
     }
 

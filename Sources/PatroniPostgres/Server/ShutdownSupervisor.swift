@@ -41,14 +41,14 @@ struct ShutdownSupervisor {
     ///
     /// A cancelled job also stops a primary that is not open yet, because the HA loop can only manage a primary that it observes.
     func stopIfLate(_ primary: Postmaster, isOpen: Bool) async throws(JobFailure) {
-        let permission = Permission.current
-        let isLate = permission.isPrimaryOver(at: time.now) || permission.isCalledOff && !isOpen
+        let permission = JobToken.current
+        let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !isOpen
         guard permission.isPrimaryLimited, isLate, !primary.hasExited else { return }
         let reason = permission.refusal(at: time.now, asPrimary: true) ?? ""
         log.error("PostgreSQL became a primary too late (\(reason)): stopping it")
         var timeout = Self.latePrimaryTimeout
         // If the job was cancelled while this member still holds the leader lock, there is time for a clean shutdown.
-        if !permission.isPrimaryOver(at: time.now) {
+        if !permission.isLeaseExpired(at: time.now) {
             let deadline = time.now + .seconds(2)
             let stop = Task { (try? await shutDown(primary, .fast, by: deadline)) != nil }
             if await stop.value { throw JobFailure("PostgreSQL was stopped again: \(reason)") }
@@ -66,13 +66,13 @@ struct ShutdownSupervisor {
             let next = time.now + Self.pollInterval
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
             let control = try? await instance.controlData.read(by: time.now + .seconds(1))
-            switch supervision.step(await server.lookWhileStopping(control?.state), at: time.now) {
+            switch supervision.step(await server.observeShutdown(control?.state), at: time.now) {
             case .wait: break
-            case .endSenders(let senders):
+            case .terminateSenders(let senders):
                 log.warning(
                     "PostgreSQL can't stop while it waits for standbys that it can't reach: ending their senders \(senders)"
                 )
-                await server.endSenders(senders)
+                await server.terminateSenders(senders)
             case .stopImmediately(let cause):
                 log.error("\(cause.rawValue): stopping PostgreSQL without a checkpoint")
                 return try await shutDown(server, .immediate, by: deadline)

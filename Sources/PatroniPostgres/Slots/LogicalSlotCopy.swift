@@ -33,7 +33,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         _ names: [String], from leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> LogicalSlotCopy {
-        let rows = try await ask(leader, query, about: names, server, by: deadline, time)
+        let rows = try await queryLeader(leader, query, about: names, server, by: deadline, time)
         return LogicalSlotCopy(
             slots: rows.compactMap { row in
                 guard let name = row[0], let database = row[1], let plugin = row[2], let state = row.bytes("state")
@@ -43,7 +43,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
     }
 
     /// Returns the `catalog_xmin` of the named slots on `leader`. Missing slots are omitted.
-    static func horizons(
+    static func catalogXmins(
         of names: [String], on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> [String: TransactionID] {
@@ -52,14 +52,14 @@ struct LogicalSlotCopy: Sendable, Hashable {
             WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_name = ANY($1::name[])
             """
         var found: [String: TransactionID] = [:]
-        for row in try await ask(leader, query, about: names, server, by: deadline, time) {
+        for row in try await queryLeader(leader, query, about: names, server, by: deadline, time) {
             if let name = row[0] { found[name] = TransactionID(row[1]) }
         }
         return found
     }
 
     /// Returns the named slots on `leader` that need no WAL before `oldest`, so that a copy of them can be advanced.
-    static func usable(
+    static func usableSlots(
         _ names: [String], withWALFrom oldest: LSN, on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource
     ) async throws(SQLError) -> [String] {
@@ -67,29 +67,29 @@ struct LogicalSlotCopy: Sendable, Hashable {
             SELECT slot_name FROM pg_catalog.pg_replication_slots
             WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_name = ANY($1::name[]) AND restart_lsn >= '\(oldest)'
             """
-        return try await ask(leader, query, about: names, server, by: deadline, time).compactMap { $0[0] }
+        return try await queryLeader(leader, query, about: names, server, by: deadline, time).compactMap { $0[0] }
     }
 
-    private static func ask(
+    private static func queryLeader(
         _ leader: Endpoint, _ query: String, about names: [String], _ server: LocalServer, by deadline: Moment,
         _ time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {
         let source = server.connection(toLeader: ServerAddress(leader), as: server.rewindUser)
         // Slot names contain only lower-case letters, digits and underscores, so they need no quotes.
         let list = "{" + names.joined(separator: ",") + "}"
-        return try await SQLConnection.ask(source, query, [list], by: deadline, time: time)
+        return try await SQLConnection.queryOnce(source, query, [list], by: deadline, time: time)
     }
 
     /// Installs the slots in the data directory of a stopped server. This call blocks.
     func write(dataDirectory: FilePath) throws(FileError) {
         for slot in slots {
-            let place = dataDirectory.appending("pg_replslot/\(slot.name)")
-            let temporary = place.appendingSuffix(".tmp")
+            let slotDirectory = dataDirectory.appending("pg_replslot/\(slot.name)")
+            let temporary = slotDirectory.appendingSuffix(".tmp")
             try FileTree.remove(temporary)
             try GroupAccess.createDirectory(temporary)
             try AtomicFile.write(temporary.appending("state"), slot.state, mode: GroupAccess.fileMode(in: temporary))
-            try FileTree.remove(place)
-            try DurableFile.move(temporary, to: place)
+            try FileTree.remove(slotDirectory)
+            try DurableFile.move(temporary, to: slotDirectory)
         }
     }
 

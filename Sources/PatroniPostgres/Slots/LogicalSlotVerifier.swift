@@ -25,28 +25,28 @@ final class LogicalSlotVerifier {
     }
 
     /// Compares the `catalog_xmin` of each unverified slot with the leader's (HA-275). A stale slot is never considered safe.
-    func verify(_ round: SlotRound, _ desired: SlotWishes, by deadline: Moment) async {
-        await compareWithLeader(round.horizons.filter { !round.stale.contains($0.key) }, desired, by: deadline)
+    func verify(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async {
+        await compareWithLeader(round.catalogXmins.filter { !round.stale.contains($0.key) }, desired, by: deadline)
         unverifiedSlots += round.stale
     }
 
     /// Requires a new verification of slots that have been copied again.
     func reset(_ names: [String]) { readiness.forget(names) }
 
-    private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotWishes, by deadline: Moment) async {
-        unverifiedSlots = readiness.doubtful(local.keys)
+    private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotRequirements, by deadline: Moment) async {
+        unverifiedSlots = readiness.unverified(local.keys)
         guard !unverifiedSlots.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
         else { return }
-        let physicalSlot = desired.cluster.nextToLeader(from: desired.me, tags: desired.tags).slotName
+        let physicalSlot = desired.cluster.cascadeRoot(from: desired.me, tags: desired.tags).slotName
         do throws(SQLError) {
-            var onLeader = try await LogicalSlotCopy.horizons(
+            var onLeader = try await LogicalSlotCopy.catalogXmins(
                 of: unverifiedSlots + [physicalSlot], on: leader, server, by: deadline, time: time)
             let physicalHorizon = onLeader.removeValue(forKey: physicalSlot)
-            for name in readiness.judge(ours: physicalHorizon, there: onLeader, here: local) {
+            for name in readiness.verify(ownHorizon: physicalHorizon, primary: onLeader, local: local) {
                 log.info("Logical slot \(name) is safe to be used after a failover")
             }
-            unverifiedSlots = readiness.doubtful(local.keys)
+            unverifiedSlots = readiness.unverified(local.keys)
         } catch { log.debug("whether logical slots are safe after a failover is not known yet: \(error)") }
     }
 }

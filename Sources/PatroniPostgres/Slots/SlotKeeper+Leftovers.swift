@@ -6,16 +6,16 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-extension SlotKeeper {
+extension SlotReconciler {
     /// Drops the named slots that the leader also has, and returns their names. Synchronization replaces them within
     /// seconds. A slot that only this server has is kept, because it might be the last copy and blocks nothing.
-    static func dropLeftovers(
-        _ names: [String], madeAgainFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
+    static func dropStaleFailoverSlots(
+        _ names: [String], resyncedFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
         by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> [String] {
         // PostgreSQL's slot synchronization uses the same user and database.
         let source = server.connection(toLeader: ServerAddress(leader), as: server.settings.replication)
-        let found = try await SQLConnection.ask(
+        let found = try await SQLConnection.queryOnce(
             source,
             """
             SELECT slot_name FROM pg_catalog.pg_replication_slots AS slot

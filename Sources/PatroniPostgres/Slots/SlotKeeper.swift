@@ -5,7 +5,7 @@ import PatroniHA
 import PatroniSupport
 
 /// The result of one reconciliation pass.
-struct SlotRound: Sendable, Hashable {
+struct SlotReconciliationResult: Sendable, Hashable {
     var performed: [SlotAction] = []
     /// Error messages for the agent's log. The next pass retries the failed actions.
     var failures: [String] = []
@@ -16,17 +16,17 @@ struct SlotRound: Sendable, Hashable {
     /// The oldest LSN in `pg_wal` on a replica that has logical slots.
     var oldestWAL: LSN?
     /// The LSNs of the existing slots, for the DCS status key (HA-288).
-    var positions: [String: LSN] = [:]
+    var slotLSNs: [String: LSN] = [:]
     /// The logical slots that a replica must copy from the primary.
     var missing: [String] = []
     /// The `catalog_xmin` of each logical slot on a replica.
-    var horizons: [String: TransactionID] = [:]
+    var catalogXmins: [String: TransactionID] = [:]
     /// The failover slots that a replica created while it was the primary. See
     /// ``SlotReconciler/dropStaleFailoverSlots(_:resyncedFrom:_:_:by:time:)``.
-    var leftovers: [String] = []
+    var staleFailoverSlots: [String] = []
 
     /// Whether the pass created a slot.
-    var hasMade: Bool {
+    var hasCreatedSlot: Bool {
         performed.contains { action in
             switch action {
             case .create, .createLogical: true
@@ -36,9 +36,9 @@ struct SlotRound: Sendable, Hashable {
     }
 }
 
-extension SlotRound {
+extension SlotReconciliationResult {
     fileprivate mutating func record(_ error: SQLError, of action: SlotAction) {
-        failures.append("\(SlotKeeper.failure(action)): \(error)")
+        failures.append("\(SlotReconciler.failureMessage(action)): \(error)")
         switch action {
         case .create, .createLogical: problems[action.slot] = "could not be created: \(error)"
         // SQLSTATE 58P01 is undefined_file, which means that a WAL segment is missing.
@@ -49,11 +49,11 @@ extension SlotRound {
     }
 }
 
-enum SlotKeeper {
+enum SlotReconciler {
     /// Lists the slots. It returns at least one row, because it also reports whether the server is in recovery.
     /// Temporary slots are omitted (HA-283). So are the failover slots that PostgreSQL 17 synchronizes itself, except
     /// for unsynchronized ones on a replica.
-    private static let look = PreparedStatement(
+    private static let slotsQuery = PreparedStatement(
         "patroni_slots",
         """
         SELECT pg_catalog.pg_is_in_recovery(), slot_name, slot_type, active, restart_lsn, xmin IS NOT NULL, wal_status,
@@ -63,73 +63,73 @@ enum SlotKeeper {
          OR pg_catalog.to_jsonb(slot)->>'synced' = 'false' AND pg_catalog.pg_is_in_recovery())
         """)
 
-    static func existing(
+    static func fetchSlots(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> (slots: [ExistingSlot], leftovers: [String], isPrimary: Bool) {
-        let rows = try await connection.query(look, by: deadline)
+        let rows = try await connection.query(slotsQuery, by: deadline)
         let leftovers = rows.filter { $0[11] == "true" && $0[3] == "f" }.compactMap { $0[1] }
         let slots = rows.compactMap { row -> ExistingSlot? in
             guard let name = row[1], row[11] != "true" else { return nil }
             let isLogical = row[2] == "logical"
             return ExistingSlot(
                 name: name, kind: isLogical ? .logical(database: row[7] ?? "", plugin: row[8] ?? "") : .physical,
-                isActive: row[3] == "t", restart: row[4].flatMap { LSN($0) },
-                confirmed: row[9].flatMap { LSN($0) }, hasTransactionHorizon: row[5] == "t",
+                isActive: row[3] == "t", restartLSN: row[4].flatMap { LSN($0) },
+                confirmedLSN: row[9].flatMap { LSN($0) }, hasTransactionHorizon: row[5] == "t",
                 isLost: row[6] == "lost", catalogHorizon: TransactionID(row[10]))
         }
         return (slots, leftovers, rows.first?[0] == "f")
     }
 
     /// Opens a connection to a database on this server.
-    typealias Opening = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
+    typealias ConnectionFactory = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
 
     /// Receives the slots that are not ignored, and returns the names of unknown slots that must not be dropped yet.
-    typealias Sparing = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
+    typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
     /// others. Each logical slot needs a connection to its own database, so logical slots are neither created nor
     /// advanced if `open` is nil.
-    static func keep(
-        _ wanted: WantedSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        _ connection: SQLConnection, by deadline: Moment, open: Opening? = nil, spare: Sparing? = nil
-    ) async throws(SQLError) -> SlotRound {
-        let (slots, leftovers, isPrimary) = try await existing(connection, by: deadline)
-        var round = SlotRound()
-        round.leftovers = leftovers
-        for slot in slots { round.positions[slot.name] = slot.confirmed ?? slot.restart }
+    static func reconcile(
+        _ wanted: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
+        _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory? = nil, spare: RetentionFilter? = nil
+    ) async throws(SQLError) -> SlotReconciliationResult {
+        let (slots, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
+        var result = SlotReconciliationResult()
+        result.staleFailoverSlots = leftovers
+        for slot in slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         if !isPrimary {
-            round.missing = SlotPlan.missing(wanted, existing: slots)
-            for slot in slots where wanted.logical[slot.name] != nil { round.horizons[slot.name] = slot.catalogHorizon }
+            result.missing = SlotPlan.missing(wanted, existing: slots)
+            for slot in slots where wanted.logical[slot.name] != nil { result.catalogXmins[slot.name] = slot.catalogHorizon }
             let copies = slots.filter { wanted.logical[$0.name]?.kind == $0.kind && !$0.isLost }
             if !copies.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
-                round.oldestWAL = oldest
-                round.stale = copies.filter { $0.restart ?? oldest < oldest }.map(\.name)
+                result.oldestWAL = oldest
+                result.stale = copies.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
             }
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
             wanted: wanted, existing: slots, ignored: ignored, isPaused: isPaused, mayCleanHorizons: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
-        for action in actions where !round.stale.contains(action.slot) {
+        for action in actions where !result.stale.contains(action.slot) {
             do throws(SQLError) {
                 if try await perform(action, connection, by: deadline, open: open) {
-                    round.performed.append(action)
+                    result.performed.append(action)
                 } else {
-                    round.failures.append("\(failure(action)): it is in use")
+                    result.failures.append("\(failureMessage(action)): it is in use")
                 }
             } catch {
-                round.record(error, of: action)
+                result.record(error, of: action)
                 // The error might come from a connection to another database, so the pass ends only if the main
                 // connection is closed.
                 if await !connection.isOpen { break }
             }
         }
-        if !round.performed.isEmpty, let now = try? await existing(connection, by: deadline) {
+        if !result.performed.isEmpty, let refreshed = try? await fetchSlots(connection, by: deadline) {
             // The result includes the slots that were just created or dropped.
-            round.positions = [:]
-            for slot in now.slots { round.positions[slot.name] = slot.confirmed ?? slot.restart }
+            result.slotLSNs = [:]
+            for slot in refreshed.slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         }
-        return round
+        return result
     }
 
     /// Returns the start of the oldest segment in `pg_wal`. `wal_status` does not reveal that a copied slot needs older
@@ -148,7 +148,7 @@ enum SlotKeeper {
     }
 
     private static func perform(
-        _ action: SlotAction, _ connection: SQLConnection, by deadline: Moment, open: Opening?
+        _ action: SlotAction, _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory?
     ) async throws(SQLError) -> Bool {
         switch action {
         case .create(let name):
@@ -167,7 +167,7 @@ enum SlotKeeper {
                 """, [name], by: deadline)
             return !rows.isEmpty
         case .createLogical(let name, let slot):
-            try await inDatabase(
+            try await runInDatabase(
                 slot.database, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)", [name, slot.plugin],
                 open, by: deadline)
             return true
@@ -177,7 +177,7 @@ enum SlotKeeper {
                 SELECT pg_catalog.pg_replication_slot_advance(slot_name, $2::pg_lsn) FROM pg_catalog.pg_replication_slots
                 WHERE slot_name = $1 AND confirmed_flush_lsn <= pg_catalog.pg_last_wal_replay_lsn()
                 """
-            try await inDatabase(database, sql, [name, position.description], open, by: deadline)
+            try await runInDatabase(database, sql, [name, position.description], open, by: deadline)
             return true
         case .advance(let name, let position):
             _ = try await connection.query(
@@ -187,8 +187,8 @@ enum SlotKeeper {
         }
     }
 
-    private static func inDatabase(
-        _ database: String, _ sql: String, _ values: [String?], _ open: Opening?, by deadline: Moment
+    private static func runInDatabase(
+        _ database: String, _ sql: String, _ values: [String?], _ open: ConnectionFactory?, by deadline: Moment
     ) async throws(SQLError) {
         guard let connection = try await open?(database) else { return }
         do throws(SQLError) { _ = try await connection.query(sql, values, by: deadline) } catch {
@@ -198,7 +198,7 @@ enum SlotKeeper {
         await connection.close()
     }
 
-    fileprivate static func failure(_ action: SlotAction) -> String {
+    fileprivate static func failureMessage(_ action: SlotAction) -> String {
         switch action {
         case .create(let name): "Failed to create physical replication slot '\(name)'"
         case .createLogical(let name, let slot):

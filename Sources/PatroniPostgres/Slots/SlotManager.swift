@@ -48,15 +48,15 @@ final class SlotManager {
 
     // MARK: reconciling
 
-    func reconcileSlots(_ desired: SlotWishes, by deadline: Moment) async {
-        let plan = WantedSlots.on(
-            desired.me, tags: desired.tags, isLeader: desired.isLeader, cluster: desired.cluster,
+    func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async {
+        let plan = DesiredSlots.compute(
+            for: desired.me, tags: desired.tags, isLeader: desired.isLeader, cluster: desired.cluster,
             settings: desired.settings)
-        for error in plan.complaints where !loggedConfigurationErrors.contains(error) { log.error("\(error)") }
-        loggedConfigurationErrors = plan.complaints
+        for error in plan.warnings where !loggedConfigurationErrors.contains(error) { log.error("\(error)") }
+        loggedConfigurationErrors = plan.warnings
         do throws(SQLError) {
             let round = try await connections.withMaintenanceConnection(by: deadline) { connection throws(SQLError) in
-                try await SlotKeeper.keep(
+                try await SlotReconciler.reconcile(
                     plan, ignored: IgnoredSlots(desired.cluster, citusDatabase: instance.settings.citus?.database),
                     // Until the DCS has a configuration, `ignore_slots` is unknown, so slots are kept as in maintenance mode.
                     isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
@@ -66,23 +66,23 @@ final class SlotManager {
                     },
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) })
             }
-            positions = round.positions
+            positions = round.slotLSNs
             report(round)
             let missing = (round.missing + (await repairableSlots(round, desired, by: deadline))).sorted()
             // A new cycle starts at once, because other members wait for a created slot and this member has to copy a missing
             // one. Advancing a slot starts no cycle: slots advance constantly, and on a replica never beyond the replayed LSN.
-            if round.hasMade || missing != missingSlots { changes.yield() }
+            if round.hasCreatedSlot || missing != missingSlots { changes.yield() }
             missingSlots = missing
             configuredLogicalSlots = plan.logical
             await verifier.verify(round, desired, by: deadline)
-            if desired.mayCleanHorizons { await dropLeftoverFailoverSlots(round.leftovers, desired, by: deadline) }
+            if desired.mayCleanHorizons { await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline) }
         } catch { log.warning("the replication slots could not be arranged: \(error)") }
         await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
     }
 
     /// Updates the grace periods of slots that are not in `plan`, and returns the names of those that must not be dropped yet.
     private func reviewUnmanagedSlots(
-        _ slots: [ExistingSlot], _ plan: WantedSlots, _ desired: SlotWishes
+        _ slots: [ExistingSlot], _ plan: DesiredSlots, _ desired: SlotRequirements
     ) -> Set<String> {
         let names = Set(slots.map(\.name))
         if desired.settings.isPaused { unmanagedSlots.enterMaintenanceMode() }
@@ -99,7 +99,7 @@ final class SlotManager {
     }
 
     /// Logs dropped slots and new failures, and records the problems for the status page.
-    private func report(_ round: SlotRound) {
+    private func report(_ round: SlotReconciliationResult) {
         for case .drop(let slot, let reason) in round.performed {
             log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
         }
@@ -115,12 +115,12 @@ final class SlotManager {
     }
 
     /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
-    private func repairableSlots(_ round: SlotRound, _ desired: SlotWishes, by deadline: Moment) async -> [String] {
+    private func repairableSlots(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async -> [String] {
         guard !round.stale.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
         else { return [] }
         do throws(SQLError) {
-            return try await LogicalSlotCopy.usable(
+            return try await LogicalSlotCopy.usableSlots(
                 round.stale, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
         } catch {
             log.warning("could not query the leader's logical slots: \(error)")
@@ -129,13 +129,13 @@ final class SlotManager {
     }
 
     /// Drops the failover slots of a former primary, because PostgreSQL needs their names to synchronize the leader's slots.
-    private func dropLeftoverFailoverSlots(_ names: [String], _ desired: SlotWishes, by deadline: Moment) async {
+    private func dropLeftoverFailoverSlots(_ names: [String], _ desired: SlotRequirements, by deadline: Moment) async {
         guard !names.isEmpty, let leader = desired.cluster.leaderMember, leader.name != instance.name,
             let endpoint = leader.endpoint, let server = try? await instance.server()
         else { return }
         do throws(SQLError) {
-            let dropped = try await SlotKeeper.dropLeftovers(
-                names, madeAgainFrom: endpoint, server, connections.maintenanceConnection(by: deadline), by: deadline,
+            let dropped = try await SlotReconciler.dropStaleFailoverSlots(
+                names, resyncedFrom: endpoint, server, connections.maintenanceConnection(by: deadline), by: deadline,
                 time: time)
             for slot in dropped {
                 log.warning(
@@ -174,7 +174,7 @@ final class SlotManager {
         do throws(JobFailure) {
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
         } catch {
-            guard !tracker.isRunning, !Permission.current.isCalledOff else { throw error }
+            guard !tracker.isRunning, !JobToken.current.isCancelled else { throw error }
             // A running replica without these slots is preferable to a stopped one.
             log.error("PostgreSQL does not start with the copied logical slots, so it goes on without them: \(error)")
             await offPool { () -> Void in slots.remove(dataDirectory: directory) }

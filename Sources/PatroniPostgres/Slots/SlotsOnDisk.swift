@@ -16,9 +16,9 @@ extension SlotsOnDisk {
     /// Reads the persistent slots. Temporary slots are ignored, because the server removes them at startup. This call
     /// blocks.
     init(_ dataDirectory: FilePath) {
-        let folder = dataDirectory.appending("pg_replslot")
-        for name in (try? FileReading.names(in: folder)) ?? [] {
-            guard let state = try? FileReading.part(of: folder.appending("\(name)/state"), from: 0, count: 88),
+        let directory = dataDirectory.appending("pg_replslot")
+        for name in (try? FileReading.names(in: directory)) ?? [] {
+            guard let state = try? FileReading.part(of: directory.appending("\(name)/state"), from: 0, count: 88),
                 state.count == 88
             else { continue }
             // The database OID and the persistency follow four 32-bit fields and the 64-byte name.
@@ -48,8 +48,8 @@ extension ServerParameters {
             raise("wal_level", to: "logical", from: level)
         }
         let name = "max_replication_slots"
-        if let most = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }), most < Int64(slots.count) {
-            raise(name, to: String(slots.count), from: String(most))
+        if let configured = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }), configured < Int64(slots.count) {
+            raise(name, to: String(slots.count), from: String(configured))
         }
         return (result, pending)
     }

@@ -50,7 +50,7 @@ final class SynchronousCommitManager {
             log.info("synchronous_standby_names = '\(desired ?? "")'")
             await verifier.waitForReload(names: desired, by: deadline)
         }
-        if !names.isSomebody {
+        if !names.requiresStandby {
             verifiedPostmaster = nil
         } else if verifiedPostmaster != postmaster.pid {
             try await verifier.verifyCommitsWait(by: deadline)

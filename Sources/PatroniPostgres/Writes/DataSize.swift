@@ -6,27 +6,27 @@ import PatroniPlatform
 import PatroniSupport
 
 /// Caches the size, because PostgreSQL has to stat every file of every database to compute it.
-actor DataSize {
+actor DatabaseSizeCache {
     private static let lifetime: Duration = .seconds(600)
     /// How long a client waits for a new measurement.
-    private static let patience: Duration = .milliseconds(500)
+    private static let clientTimeout: Duration = .milliseconds(500)
     /// The timeout for a background measurement. A server with millions of files takes longer than a client waits, so
     /// the result serves the next request.
-    private static let limit: Duration = .seconds(60)
+    private static let backgroundTimeout: Duration = .seconds(60)
 
     private let time: any TimeSource
     private var size: ByteCount?
-    private var due: Moment?
+    private var nextRefresh: Moment?
 
     init(time: any TimeSource) {
         self.time = time
     }
 
-    func newest(_ settings: PostgresSettings) async -> ByteCount? {
-        if let due, time.now < due { return size }
-        due = time.now + Self.lifetime
-        if await !measure(settings, within: Self.patience) {
-            Task { await self.measure(settings, within: Self.limit) }
+    func currentSize(_ settings: PostgresSettings) async -> ByteCount? {
+        if let nextRefresh, time.now < nextRefresh { return size }
+        nextRefresh = time.now + Self.lifetime
+        if await !measure(settings, within: Self.clientTimeout) {
+            Task { await self.measure(settings, within: Self.backgroundTimeout) }
         }
         return size
     }
@@ -36,12 +36,12 @@ actor DataSize {
         let deadline = time.now + limit
         do throws(SQLError) {
             let local = settings.localConnection(.restAPI)
-            let row = try await SQLConnection.ask(local, Self.question, by: deadline, time: time).first
+            let row = try await SQLConnection.queryOnce(local, Self.sizeQuery, by: deadline, time: time).first
             size = row?.int("size").map(ByteCount.init(_:)) ?? size
             return true
         } catch { return false }
     }
 
-    private static let question =
+    private static let sizeQuery =
         "SELECT pg_catalog.sum(pg_catalog.pg_database_size(oid)) AS size FROM pg_catalog.pg_database"
 }

@@ -7,31 +7,31 @@ import PatroniSupport
 
 /// A single write test. It opens a new session and checks its settings. It then either writes an empty logical message
 /// to the WAL or observes the commits of other sessions.
-struct WriteTrial: Sendable {
+struct WriteProbe: Sendable {
     let settings: PostgresSettings
     var time: any TimeSource = SystemTime()
 
     /// The timeout for each step. It is longer than a healthy server needs, and shorter than the session's
     /// `statement_timeout`, which would report an unconfirmed commit as successful.
-    private static let patience: Duration = .milliseconds(1500)
+    private static let stepTimeout: Duration = .milliseconds(1500)
 
     /// Runs the test. Returns nil if the server is not a primary.
-    func report(_ kind: WriteTrialKind = .writing, by deadline: Moment) async -> WriteReport? {
+    func report(_ kind: WriteProbeKind = .commit, by deadline: Moment) async -> WriteReport? {
         let at = time.wallTime
         do throws(SQLError) {
             let connection = try await open(by: deadline)
-            let row = try await connection.queryConfigured(Self.question, by: limit(deadline)).first
+            let row = try await connection.queryConfigured(Self.settingsQuery, by: stepDeadline(deadline)).first
             guard let row, !row.bool("in_recovery") else {
                 await connection.close()
                 return nil
             }
-            var report = WriteReport(.written, at: at, names: row["names"] ?? "", commitLevel: row["level"] ?? "on")
+            var report = WriteReport(.written, at: at, standbyNames: row["names"] ?? "", commitLevel: row["level"] ?? "on")
             if row.bool("read_only") {
                 report.outcome = .readOnly("default_transaction_read_only")
             } else if row.bool("is_full") {
                 report.outcome = .refused("all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
                 report.refusalCause = .connectionLimit
-            } else if kind == .writing {
+            } else if kind == .commit {
                 report.outcome = await write(connection, by: deadline)
             } else {
                 report.outcome = try await watchCommits(connection, by: deadline)
@@ -49,7 +49,7 @@ struct WriteTrial: Sendable {
 
     /// Queries the settings that affect writes. This session can use a connection slot reserved for superusers, so the
     /// query also checks whether any remain for other clients.
-    private static let question = """
+    private static let settingsQuery = """
         SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,
          pg_catalog.current_setting('default_transaction_read_only') = 'on' AS read_only,
          pg_catalog.current_setting('synchronous_standby_names') AS names,
@@ -58,17 +58,17 @@ struct WriteTrial: Sendable {
           > pg_catalog.current_setting('max_connections')::int
             - pg_catalog.current_setting('superuser_reserved_connections')::int AS is_full
         """
-    private static let message = "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')"
+    private static let writeStatement = "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')"
 
-    private func limit(_ deadline: Moment) -> Moment { min(deadline, time.now + Self.patience) }
+    private func stepDeadline(_ deadline: Moment) -> Moment { min(deadline, time.now + Self.stepTimeout) }
 
     private func open(by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        try await SQLConnection.open(settings.localConnection(.restAPI), by: limit(deadline), time: time)
+        try await SQLConnection.open(settings.localConnection(.restAPI), by: stepDeadline(deadline), time: time)
     }
 
     private func write(_ connection: SQLConnection, by deadline: Moment) async -> WriteReport.Outcome {
         do throws(SQLError) {
-            _ = try await connection.query(Self.message, by: limit(deadline))
+            _ = try await connection.query(Self.writeStatement, by: stepDeadline(deadline))
             return .written
         } catch {
             guard case .timedOut = error else { return Self.outcome(of: error) }
@@ -76,19 +76,19 @@ struct WriteTrial: Sendable {
         // Retry with `synchronous_commit = local` to distinguish slow storage from a stalled standby.
         do throws(SQLError) {
             let second = try await open(by: deadline)
-            _ = try await second.query("SET synchronous_commit = local", by: limit(deadline))
-            _ = try await second.query(Self.message, by: limit(deadline))
+            _ = try await second.query("SET synchronous_commit = local", by: stepDeadline(deadline))
+            _ = try await second.query(Self.writeStatement, by: stepDeadline(deadline))
             await second.close()
             return .unconfirmed
         } catch {
-            return .silent("nothing that it writes reaches the disk")
+            return .timedOut("nothing that it writes reaches the disk")
         }
     }
 
     /// Checks free space separately, because the test writes only WAL, for which PostgreSQL has preallocated files.
     private func isDiskFull(by deadline: Moment) async -> Bool {
         let directory = settings.dataDirectory
-        let space = await offPool(by: limit(deadline)) { try? FileSystemSpace.at(directory) }
+        let space = await offPool(by: stepDeadline(deadline)) { try? FileSystemSpace.at(directory) }
         guard let space, let space else { return false }
         return space.available < Self.pageSize
     }
@@ -98,23 +98,23 @@ struct WriteTrial: Sendable {
     private func watchCommits(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> WriteReport.Outcome {
-        let first = try await connection.query(Self.commits, by: limit(deadline)).first
+        let first = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
         if first?.bool("is_alone") == true { return .unconfirmed }
-        let waiting = Self.waiting(first)
+        let waiting = Self.waitingTransactions(first)
         if waiting.isEmpty { return .written }
         // A long transaction that has only just started to commit is gone by the second sample.
         await time.sleep(until: time.now + .milliseconds(500))
-        let second = try await connection.query(Self.commits, by: limit(deadline)).first
-        return waiting.isDisjoint(with: Self.waiting(second)) ? .written : .unconfirmed
+        let second = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
+        return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmed
     }
 
-    private static func waiting(_ row: SQLRow?) -> Set<Substring> {
+    private static func waitingTransactions(_ row: SQLRow?) -> Set<Substring> {
         Set((row?["waiting"] ?? "").split(separator: ","))
     }
 
     /// Queries whether any connected standby can confirm commits, and which transactions are waiting for confirmation.
     /// Transactions are identified by their start time, because a procedure can commit many times in one statement.
-    private static let commits = """
+    private static let commitsQuery = """
         SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''
           AND pg_catalog.current_setting('synchronous_commit') NOT IN ('off', 'local')
           AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE sync_state IN ('sync', 'quorum')) AS is_alone,
@@ -124,13 +124,13 @@ struct WriteTrial: Sendable {
 
     private static func outcome(of error: SQLError) -> WriteReport.Outcome {
         switch error {
-        case .cannotConnect(.timedOut, _), .timedOut, .connectionLost, .cancelled: .silent("")
+        case .cannotConnect(.timedOut, _), .timedOut, .connectionLost, .cancelled: .timedOut("")
         // Insufficient resources, system errors and internal errors are not specific to the agent's role or database.
         case .cannotConnect(.denied(let state), let message) where ["53", "58", "XX"].contains(where: state.hasPrefix):
             .refused(message)
-        case .cannotConnect(.authentication, let message), .cannotConnect(.denied, let message): .unasked(message)
+        case .cannotConnect(.authentication, let message), .cannotConnect(.denied, let message): .loginRefused(message)
         case .cannotConnect(_, let message): .refused(message)
-        case .server(let complaint): .refused(complaint.message)
+        case .server(let response): .refused(response.message)
         }
     }
 }

@@ -5,41 +5,41 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct EtcdCommand: MachineCommand {
+struct EtcdCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni etcd",
         abstract: "Save or restore a snapshot of the etcd cluster that patroni init has set up.",
         subcommands: [EtcdSnapshotCommand.self, EtcdRestoreCommand.self, EtcdStartCheckCommand.self])
 
-    func carryOut() async throws(MachineFailure) {
-        throw MachineFailure("no command specified\nHINT: Run \"patroni etcd --help\".")
+    func execute() async throws(NodeError) {
+        throw NodeError("no command specified\nHINT: Run \"patroni etcd --help\".")
     }
 
-    fileprivate static func requireMember(_ host: Host) throws(MachineFailure) -> MachineRecord {
-        let node = try MachineRecord.require(host.layout)
-        guard node.runsEtcd else { throw MachineFailure("cluster \"\(node.scope)\" uses an external DCS") }
+    fileprivate static func requireMember(_ host: Host) throws(NodeError) -> NodeRecord {
+        let node = try NodeRecord.require(host.layout)
+        guard node.runsEtcd else { throw NodeError("cluster \"\(node.scope)\" uses an external DCS") }
         guard node.stage == .member else {
-            throw MachineFailure(
+            throw NodeError(
                 "this node is not a full member\nHINT: Complete \"patroni init\", \"join\" or \"leave\" first.")
         }
         return node
     }
 }
 
-struct EtcdSnapshotCommand: MachineCommand {
+struct EtcdSnapshotCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot", abstract: "Save a snapshot in /var/lib/patroni/snapshots and print its path.")
 
-    func carryOut() async throws(MachineFailure) {
-        try await Host.changing { host throws(MachineFailure) in
+    func execute() async throws(NodeError) {
+        try await Host.withExclusiveAccess { host throws(NodeError) in
             let admin = try EtcdAdmin(host, try EtcdCommand.requireMember(host))
-            let url = try admin.voter(in: try await admin.survey())
-            host.say(try await EtcdSnapshots(host: host).take(from: url, label: "manual").string)
+            let url = try admin.healthyVoterURL(in: try await admin.clusterStatus())
+            host.printLine(try await EtcdSnapshots(host: host).take(from: url, label: "manual").string)
         }
     }
 }
 
-struct EtcdRestoreCommand: MachineCommand {
+struct EtcdRestoreCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Replace this node's etcd data with a snapshot.",
         discussion: """
@@ -76,79 +76,79 @@ struct EtcdRestoreCommand: MachineCommand {
     @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")
     var yes = false
 
-    func carryOut() async throws(MachineFailure) {
-        try await Host.changing { host throws(MachineFailure) in
+    func execute() async throws(NodeError) {
+        try await Host.withExclusiveAccess { host throws(NodeError) in
             let node = try EtcdCommand.requireMember(host)
             let snapshot = SnapshotFile(host: host, path: file, skipsHashCheck: skipHashCheck)
             let restore = try await EtcdRestore(snapshot, on: node, attempt: attempt)
             if try restore.isComplete() {
-                host.say("This snapshot is already restored on \(node.name). To restore it again, use --attempt.")
+                host.printLine("This snapshot is already restored on \(node.name). To restore it again, use --attempt.")
             } else {
-                try await host.withScratch { scratch throws(MachineFailure) in
+                try await host.withScratch { scratch throws(NodeError) in
                     try await restore.rehearse(in: scratch, force: force)
                 }
-                host.say(
+                host.printLine(
                     "This stops etcd on \(node.name) and replaces its data with the snapshot. All changes since the "
                         + "snapshot are reverted, including those to the dynamic configuration.\n"
-                        + "The etcd voters are \(restore.voters.listed("and")).")
+                        + "The etcd voters are \(restore.voters.joinedAsList("and")).")
                 try await host.confirm(unless: yes)
                 try await replaceData(restore, host)
             }
-            try await host.services.switchOn(Services.etcd)
+            try await host.services.enableAndStart(Services.etcd)
             let others = restore.voters.filter { $0 != node.address }
-            host.say(
+            host.printLine(
                 "Restore \(restore.id) is complete on \(node.name). "
                     + (await restore.waitForQuorum()
                         ? "The restored etcd cluster has quorum."
                         : "This member does not have quorum yet. If most nodes are already restored, check "
                             + "\"journalctl -u patroni-etcd\"."))
             if others.isEmpty { return }
-            host.say(
-                "Unless you have done so, run the same command with the same file on \(others.listed("and")). It must print "
+            host.printLine(
+                "Unless you have done so, run the same command with the same file on \(others.joinedAsList("and")). It must print "
                     + "the same restore ID. Do not restart any agent until \"patronictl list\" shows a leader.")
         }
     }
 
-    private func replaceData(_ restore: EtcdRestore, _ host: Host) async throws(MachineFailure) {
+    private func replaceData(_ restore: EtcdRestore, _ host: Host) async throws(NodeError) {
         try await host.services.stop(Services.etcd)
-        do throws(MachineFailure) {
-            if let kept = try await restore.replaceData() { host.say("The previous data is kept in \(kept).") }
+        do throws(NodeError) {
+            if let kept = try await restore.replaceData() { host.printLine("The previous data is kept in \(kept).") }
         } catch {
             // The unit's start check allows etcd to start only if its previous data is still in place.
-            try? await host.services.switchOn(Services.etcd)
+            try? await host.services.enableAndStart(Services.etcd)
             throw error
         }
     }
 }
 
-struct EtcdStartCheckCommand: MachineCommand {
+struct EtcdStartCheckCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "check-start", abstract: "Check that etcd can be started; patroni-etcd.service runs this.",
         shouldDisplay: false)
 
-    func carryOut() async throws(MachineFailure) {
-        try Self.check(Layout(), installed: await EtcdUpgradePath.installedVersion(Tools()))
+    func execute() async throws(NodeError) {
+        try Self.check(NodeLayout(), installed: await EtcdUpgradePath.installedVersion(ToolRunner()))
     }
 
-    static func check(_ layout: Layout, installed: String?) throws(MachineFailure) {
+    static func check(_ layout: NodeLayout, installed: String?) throws(NodeError) {
         if try RestoreJournal.read(layout).isReplacingData {
-            throw MachineFailure("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
+            throw NodeError("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
         // Without its data, a member would bootstrap a second cluster, or join a restored one under an ID that the
         // restore reuses.
         if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
             OwnedFile.isEmpty(layout.etcdData.appending("member/wal"))
         {
-            throw MachineFailure(
+            throw NodeError(
                 "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "
                     + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
         }
         // Downgrades are not checked here, because etcd itself determines whether its data allows one.
         guard let installed, let path = EtcdUpgradePath.recorded(layout), !path.isDowngrade(to: installed),
-            let obstacle = path.obstacle(to: installed)
+            let obstacle = path.blocker(to: installed)
         else { return }
-        throw MachineFailure(
-            "cannot start etcd \(installed) on the data of etcd \(path.own)\nHINT: \(obstacle) If the versions in "
+        throw NodeError(
+            "cannot start etcd \(installed) on the data of etcd \(path.local)\nHINT: \(obstacle) If the versions in "
                 + "\"\(EtcdUpgradePath.file(layout))\" are out of date, delete that file.")
     }
 }

@@ -8,7 +8,7 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct InitCommand: MachineCommand {
+struct InitCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni init", abstract: "Begin a cluster on this machine.",
         discussion: """
@@ -20,7 +20,7 @@ struct InitCommand: MachineCommand {
     @Argument(help: "The cluster's name.")
     var cluster: String
 
-    @OptionGroup var options: MachineOptions
+    @OptionGroup var options: NodeOptions
 
     @Flag(
         name: .customLong("adopt"),
@@ -69,42 +69,42 @@ struct InitCommand: MachineCommand {
         }
     }
 
-    func carryOut() async throws(MachineFailure) {
-        try MachineRecord.check(cluster, as: "the cluster's name")
-        let store = try store(variables: ProcessEnvironment.read())
-        try await Host.changing { host throws(MachineFailure) in
+    func execute() async throws(NodeError) {
+        try NodeRecord.check(cluster, as: "the cluster's name")
+        let dcs = try externalDCSSettings(variables: ProcessEnvironment.read())
+        try await Host.withExclusiveAccess { host throws(NodeError) in
             try await host.services.requireUnits()
             var setup: Setup
-            let known = try MachineRecord.read(host.layout)
-            if let known {
-                try await NodeMembership(host: host, machine: known).requireMember()
-                let isSame = known.role == .founder && known.scope == cluster && known.runsEtcd == (store == nil)
-                try options.check(against: known, isSameCommand: isSame && known.plan?.adopts ?? adopt == adopt)
-                setup = Setup(host: host, machine: known)
+            let existing = try NodeRecord.read(host.layout)
+            if let existing {
+                try await NodeMembership(host: host, node: existing).requireMember()
+                let isSame = existing.role == .founder && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
+                try options.check(against: existing, isSameCommand: isSame && existing.plan?.adopts ?? adopt == adopt)
+                setup = Setup(host: host, node: existing)
             } else {
-                let (machine, changes) = try await plan(host, store)
-                host.say(Setup.announcement(machine, host.layout) + changes.map { "\n  - \($0)" }.joined())
+                let (node, changes) = try await plan(host, dcs)
+                host.printLine(Setup.planDescription(node, host.layout) + changes.map { "\n  - \($0)" }.joined())
                 try await host.confirm(unless: yes)
-                setup = Setup(host: host, machine: machine)
+                setup = Setup(host: host, node: node)
             }
-            let machine = try await setup.run()
-            host.say("To add a node, run this command on it:\n")
-            let entry = try await TokenCommand.open(host, reusing: TokenFile(host: host).valid.last)
-            host.say(
-                "    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is valid until \(TokenCommand.words(entry.ends))."
+            let node = try await setup.run()
+            host.printLine("To add a node, run this command on it:\n")
+            let entry = try await TokenCommand.issue(host, reusing: TokenFile(host: host).validTokens.last)
+            host.printLine(
+                "    \(TokenCommand.joinCommand(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
             )
-            host.say(Self.connectionHelp(try LocalMember(host).settings, host.layout))
+            host.printLine(Self.connectionHelp(try LocalMember(host).settings, host.layout))
         }
     }
 
-    static func connectionHelp(_ settings: JSONObject, _ layout: Layout) -> String {
+    static func connectionHelp(_ settings: JSONObject, _ layout: NodeLayout) -> String {
         let postgres = settings["postgresql"]
         let (address, port) =
             Endpoint.split(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
         let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         // An adopted server can have a certificate from another CA.
         let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity.string)
-        let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.authority)" : "sslmode=require"
+        let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.caCertificate)" : "sslmode=require"
         return """
 
             To connect on this node, and to show the cluster's status:
@@ -116,13 +116,13 @@ struct InitCommand: MachineCommand {
 
                 psql "host=\(address) port=\(port) user=\(user) dbname=postgres \(tls) target_session_attrs=read-write"
 
-            The password is postgresql.authentication.superuser.password in \(layout.memberFile).
+            The password is postgresql.authentication.superuser.password in \(layout.configurationFile).
             List every database node in host=, separated by commas, so that clients find the primary after a failover.
             """
     }
 
     /// Returns the configuration section for an external DCS, or nil if the cluster runs its own etcd.
-    func store(variables: [String: String]) throws(MachineFailure) -> JSONObject? {
+    func externalDCSSettings(variables: [String: String]) throws(NodeError) -> JSONObject? {
         let given = [("etcd3", etcd), ("consul", consul), ("zookeeper", zookeeper)].compactMap { name, text in
             text.map { (name, $0) }
         }
@@ -132,8 +132,8 @@ struct InitCommand: MachineCommand {
         let hosts = servers.map { String($0.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }) }
         guard let first = hosts.first, name != "consul" || hosts.count == 1,
             hosts.allSatisfy({ Endpoint.split($0, defaultPort: 1) != nil })
-        else { throw MachineFailure("\(text) names no server of the store: write HOST:PORT, as --help shows") }
-        var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(words: hosts)]
+        else { throw NodeError("\(text) names no server of the store: write HOST:PORT, as --help shows") }
+        var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(strings: hosts)]
         if isTLS {
             section.apply(
                 patch: name == "zookeeper" ? ["use_ssl": true] : [name == "consul" ? "scheme" : "protocol": "https"])
@@ -141,51 +141,51 @@ struct InitCommand: MachineCommand {
         // The etcd credential variables are read only if a variable also specifies the etcd hosts.
         let all = variables.merging(["PATRONI_ETCD3_HOSTS": first]) { $1 }
         let loader = ConfigurationLoader(path: nil, environment: all)
-        let extras = try MachineFailure.catching { try loader.load(allowsNothing: true).values }
+        let extras = try NodeError.catching { try loader.load(allowsEmpty: true).values }
         var tree: JSONObject = [name: extras[name] ?? [:]]
         tree.apply(patch: [name: .object(section), "namespace": extras["namespace"] ?? .null])
         return tree
     }
 
-    private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> (
-        MachineRecord, changes: [String]
+    private func plan(_ host: Host, _ dcs: JSONObject?) async throws(NodeError) -> (
+        NodeRecord, changes: [String]
     ) {
-        try Inspection.require(["openssl"], from: .openssl)
-        var machine = MachineRecord(
+        try SetupPreflight.require(["openssl"], from: .openssl)
+        var node = NodeRecord(
             scope: cluster, name: try options.memberName(),
-            address: try OwnAddresses.here.choose(given: options.address),
-            role: .founder, runsEtcd: store == nil, stage: .member)
-        let (inspection, port) = (Inspection(host: host), options.port ?? 5432)
+            address: try LocalAddresses.current.choose(given: options.address),
+            role: .founder, runsEtcd: dcs == nil, stage: .member)
+        let (preflight, port) = (SetupPreflight(host: host), options.port ?? 5432)
         var plan = SetupPlan()
         var database = MemberSettings.Database(
-            dataDirectory: options.dataDirectory(scope: cluster), programs: "", port: port)
+            dataDirectory: options.dataDirectory(scope: cluster), binDirectory: "", port: port)
         var adoption: Adoption?
         if adopt {
             let found = try await Adoption(LocalSQL(host: host, port: port))
             (adoption, plan.adopts) = (found, true)
             database.dataDirectory = found.dataDirectory
-            let debian = try await ResidentServer.debian(on: port, host)
-            plan.resident = debian?.isRunning == true ? debian : .other(in: found.dataDirectory)
-            try plan.resident?.requireEmptyEnvironment()
+            let debian = try await ExistingServer.debian(on: port, host)
+            plan.existingServer = debian?.isRunning == true ? debian : .unmanaged(in: found.dataDirectory)
+            try plan.existingServer?.requireEmptyEnvironment()
             if !acceptDataLoss, try await found.hasUnloggedRelations(host.asPostgres) {
-                throw MachineFailure(
+                throw NodeError(
                     "cannot adopt the server: its unlogged tables and sequences would be reset, as in every failover\n"
                         + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
             }
             plan.supersededFiles = found.supersededFiles
         }
-        database.programs = try await inspection.programs(
-            version: nil, given: adoption?.programs.string ?? options.binDir)
+        database.binDirectory = try await preflight.findBinDirectory(
+            version: nil, given: adoption?.binDirectory.string ?? options.binDir)
         if let locale,
             try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG")
         {
-            throw MachineFailure("this machine has no locale \(locale): locale -a lists those that it has")
+            throw NodeError("this machine has no locale \(locale): locale -a lists those that it has")
         }
         let passwords = MemberSettings.Passwords(
-            superuser: try await host.tools.secret(), replication: try await host.tools.secret(),
-            restAPI: try await host.tools.secret())
-        plan.settings = MemberSettings(layout: host.layout, name: machine.name, address: machine.address)
-            .first(scope: cluster, database, passwords, store: store, locale: locale ?? "C.UTF-8")
+            superuser: try await host.tools.randomSecret(), replication: try await host.tools.randomSecret(),
+            restAPI: try await host.tools.randomSecret())
+        plan.settings = MemberSettings(layout: host.layout, name: node.name, address: node.address)
+            .firstMember(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
         PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
         plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
@@ -194,25 +194,25 @@ struct InitCommand: MachineCommand {
             changes.append(
                 "unregister Debian's cluster \(cluster.version)/\(cluster.name), so that apt cannot delete the data")
         }
-        try await inspection.check(machine, &plan)
-        if let store { try await check(store, host) }
-        machine.stage = .settingUp(plan)
-        return (machine, changes)
+        try await preflight.check(node, &plan)
+        if let dcs { try await check(dcs, host) }
+        node.stage = .settingUp(plan)
+        return (node, changes)
     }
 
     /// Checks that the external DCS is reachable and has no cluster with this name.
-    private func check(_ store: JSONObject, _ host: Host) async throws(MachineFailure) {
-        for (path, _) in MemberSettings.storeFiles(in: store) {
-            let file = store.value(at: path[...])?.string ?? ""
+    private func check(_ dcs: JSONObject, _ host: Host) async throws(NodeError) {
+        for (path, _) in MemberSettings.dcsCertificateFiles(in: dcs) {
+            let file = dcs.value(at: path[...])?.string ?? ""
             guard FilePath(file).isAbsolute, try await host.asPostgres.succeeds(["test", "-r", file]) else {
-                throw MachineFailure(
+                throw NodeError(
                     "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
             }
         }
-        var settings = store
+        var settings = dcs
         settings["scope"] = .string(cluster)
         guard try await LocalMember(settings, time: host.time).cluster().isEmpty else {
-            throw MachineFailure(
+            throw NodeError(
                 "the store knows a cluster \(cluster) already: choose another name, or join that one; patronictl "
                     + "remove forgets one that is gone")
         }

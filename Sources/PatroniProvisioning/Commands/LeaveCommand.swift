@@ -4,7 +4,7 @@ import ArgumentParser
 import PatroniClusterModel
 import PatroniSupport
 
-struct LeaveCommand: MachineCommand {
+struct LeaveCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni leave", abstract: "Take this machine out of its cluster and out of etcd.",
         discussion: """
@@ -20,18 +20,18 @@ struct LeaveCommand: MachineCommand {
     @Flag(name: [.customLong("yes"), .customShort("y")], help: "Don't ask the operator.")
     var yes = false
 
-    func carryOut() async throws(MachineFailure) {
-        try await Host.changing { host throws(MachineFailure) in
-            guard let machine = try MachineRecord.read(host.layout) else {
-                return host.say("This machine belongs to no cluster that patroni init has made: nothing to do.")
+    func execute() async throws(NodeError) {
+        try await Host.withExclusiveAccess { host throws(NodeError) in
+            guard let node = try NodeRecord.read(host.layout) else {
+                return host.printLine("This machine belongs to no cluster that patroni init has made: nothing to do.")
             }
-            var departure = Departure(host: host, machine: machine)
+            var departure = LeaveProcedure(host: host, node: node)
             // A replacement might already use this node's name and address, so a removed node must not contact the
             // cluster.
-            let isRemoved = await NodeMembership(host: host, machine: machine).isRemoved()
+            let isRemoved = await NodeMembership(host: host, node: node).isRemoved()
             if !force, !isRemoved { try await departure.check() }
-            host.say(
-                "\(machine.name) leaves \(machine.scope): its services stop, and its certificates and its copy of etcd "
+            host.printLine(
+                "\(node.name) leaves \(node.scope): its services stop, and its certificates and its copy of etcd "
                     + "are deleted."
                     + (force && !isRemoved ? " Other machines count on it until patroni remove is run there." : ""))
             try await host.confirm(unless: yes)
@@ -40,7 +40,7 @@ struct LeaveCommand: MachineCommand {
     }
 }
 
-struct RemoveCommand: MachineCommand {
+struct RemoveCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni remove", abstract: "Take machines that are gone for good out of the cluster's etcd.",
         discussion: "Run it on a machine that is still there. Then a new one joins as any other.")
@@ -67,42 +67,42 @@ struct RemoveCommand: MachineCommand {
         if acceptDataLoss, !force { throw ValidationError("--accept-data-loss requires --force") }
     }
 
-    func carryOut() async throws(MachineFailure) {
-        try await Host.changing { host throws(MachineFailure) in
-            let machine = try MachineRecord.require(host.layout)
-            guard machine.runsEtcd else {
-                return host.say(
+    func execute() async throws(NodeError) {
+        try await Host.withExclusiveAccess { host throws(NodeError) in
+            let node = try NodeRecord.require(host.layout)
+            guard node.runsEtcd else {
+                return host.printLine(
                     "Nothing to do: the store is not the cluster's own, and a dead member's key ends by itself.")
             }
-            if machines.contains(machine.name) || machines.contains(machine.address) {
-                throw MachineFailure("\(machine.name) is this machine: patroni leave takes it out")
+            if machines.contains(node.name) || machines.contains(node.address) {
+                throw NodeError("\(node.name) is this machine: patroni leave takes it out")
             }
-            try await NodeMembership(host: host, machine: machine).requireMember()
-            let admin = try EtcdAdmin(host, machine)
-            let removal = Removal(host: host, machine: machine, admin: admin, names: machines)
-            let survey: EtcdSurvey?
-            do throws(MachineFailure) { survey = try await admin.survey() } catch {
+            try await NodeMembership(host: host, node: node).requireMember()
+            let admin = try EtcdAdmin(host, node)
+            let removal = RemoveProcedure(host: host, localNode: node, admin: admin, names: machines)
+            let etcdStatus: EtcdClusterStatus?
+            do throws(NodeError) { etcdStatus = try await admin.clusterStatus() } catch {
                 guard force else {
-                    throw MachineFailure(
+                    throw NodeError(
                         "\(error)\nHINT: If all other nodes are permanently lost, use --force.")
                 }
-                survey = nil
+                etcdStatus = nil
             }
             // A forced removal that was interrupted, or that could not promote this node, is completed by repeating it.
-            var isUnfinished = force && survey?.members.map(\.address) == [machine.address]
+            var isUnfinished = force && etcdStatus?.members.map(\.address) == [node.address]
             if isUnfinished {
-                isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != machine.name
+                isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != node.name
             }
-            guard let survey, survey.hasMajority || !force, !isUnfinished else {
-                return try await removal.continueAlone(survey, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
+            guard let etcdStatus, etcdStatus.hasQuorum || !force, !isUnfinished else {
+                return try await removal.continueAlone(etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
-            let members = try await removal.find(in: survey)
-            if members.isEmpty { return host.say("Nothing to do: etcd has no such member any more.") }
-            host.say(
-                "\(members.map(\.label).listed("and")) will be removed from etcd, and can only come back by a new join."
+            let members = try await removal.find(in: etcdStatus)
+            if members.isEmpty { return host.printLine("Nothing to do: etcd has no such member any more.") }
+            host.printLine(
+                "\(members.map(\.label).joinedAsList("and")) will be removed from etcd, and can only come back by a new join."
             )
             await removal.warnOfEarlierReleases(
-                members.filter { !$0.isLearner }.map(\.name), etcd: try admin.voter(in: survey))
+                members.filter { !$0.isLearner }.map(\.name), etcd: try admin.healthyVoterURL(in: etcdStatus))
             try await host.confirm(unless: yes)
             try await removal.run(members)
         }

@@ -5,7 +5,7 @@ import PatroniHTTP
 import PatroniPlatform
 import SystemPackage
 
-struct MachineOptions: ParsableArguments {
+struct NodeOptions: ParsableArguments {
     @Option(name: .customLong("name"), help: "This member's name. (default: the host name, up to its first dot)")
     var name: String?
 
@@ -29,9 +29,9 @@ struct MachineOptions: ParsableArguments {
     var binDir: String?
 
     func validate() throws {
-        let ours = Layout.Ports()
+        let reserved = NodeLayout.Ports()
         if let port, !(1024...65535).contains(port) { throw ValidationError("--port is from 1024 to 65535") }
-        if let port, [ours.restAPI, ours.door, ours.etcdClients, ours.etcdPeers].contains(port) {
+        if let port, [reserved.restAPI, reserved.joinService, reserved.etcdClients, reserved.etcdPeers].contains(port) {
             throw ValidationError("--port \(port) is taken by another service of the cluster")
         }
         for (option, path) in [("--data-dir", dataDir), ("--bin-dir", binDir)] {
@@ -45,9 +45,9 @@ struct MachineOptions: ParsableArguments {
         }
     }
 
-    func memberName() throws(MachineFailure) -> String {
-        let name = name ?? String(Machine.hostName.prefix { $0 != "." })
-        try MachineRecord.check(name, as: self.name == nil ? "without --name the host name" : "the name")
+    func memberName() throws(NodeError) -> String {
+        let name = name ?? String(SystemInfo.hostName.prefix { $0 != "." })
+        try NodeRecord.check(name, as: self.name == nil ? "without --name the host name" : "the name")
         return name
     }
 
@@ -56,23 +56,23 @@ struct MachineOptions: ParsableArguments {
     }
 
     /// Throws if the options differ from those of the first run, because a repeated command resumes that run's plan.
-    func check(against machine: MachineRecord, isSameCommand: Bool) throws(MachineFailure) {
-        if machine.stage == .leaving {
-            throw MachineFailure("this machine is leaving \(machine.scope): finish that with patroni leave")
+    func check(against node: NodeRecord, isSameCommand: Bool) throws(NodeError) {
+        if node.stage == .leaving {
+            throw NodeError("this machine is leaving \(node.scope): finish that with patroni leave")
         }
-        var isSame = isSameCommand && name ?? machine.name == machine.name
-        isSame = isSame && IPAddress(address ?? machine.address) == IPAddress(machine.address)
-        if let plan = machine.plan, machine.role != .witness {
+        var isSame = isSameCommand && name ?? node.name == node.name
+        isSame = isSame && IPAddress(address ?? node.address) == IPAddress(node.address)
+        if let plan = node.plan, node.role != .witness {
             isSame =
                 isSame && port ?? plan.port == plan.port
-                && FilePath(binDir ?? plan.postgres("bin_dir")) == FilePath(plan.postgres("bin_dir"))
+                && FilePath(binDir ?? plan.postgresSetting("bin_dir")) == FilePath(plan.postgresSetting("bin_dir"))
             isSame =
-                isSame && (dataDir == nil || dataDirectory(scope: machine.scope) == FilePath(plan.postgres("data_dir")))
+                isSame && (dataDir == nil || dataDirectory(scope: node.scope) == FilePath(plan.postgresSetting("data_dir")))
         }
         if isSame { return }
-        let command = machine.role == .founder ? "init" : machine.role == .witness ? "join --witness" : "join"
-        throw MachineFailure(
-            "patroni \(command) has \(machine.plan == nil ? "made" : "begun to make") this machine \(machine.name) at "
-                + "\(machine.address) in \(machine.scope). Repeat that command as it was, or run patroni leave first")
+        let command = node.role == .founder ? "init" : node.role == .witness ? "join --witness" : "join"
+        throw NodeError(
+            "patroni \(command) has \(node.plan == nil ? "made" : "begun to make") this machine \(node.name) at "
+                + "\(node.address) in \(node.scope). Repeat that command as it was, or run patroni leave first")
     }
 }

@@ -8,15 +8,15 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-package struct MachineProgram: Sendable {
-    private let word: Word
+package struct NodeCommandLine: Sendable {
+    private let subcommand: Subcommand
     private let arguments: [String]
 
-    enum Word: String, Sendable, CaseIterable {
+    enum Subcommand: String, Sendable, CaseIterable {
         case initialize = "init"
         case join, leave, remove, token, unregister, etcd, care, door
 
-        var command: any MachineCommand.Type {
+        var command: any NodeCommand.Type {
             switch self {
             case .initialize: InitCommand.self
             case .join: JoinCommand.self
@@ -33,15 +33,15 @@ package struct MachineProgram: Sendable {
 
     /// Returns nil if the arguments are for the agent. That is the case if agent options follow the first argument, or
     /// if it is the only argument and names a configuration file in the given directory.
-    package init?(_ arguments: [String], in folder: FilePath = ".") {
-        guard let word = arguments.first.flatMap(Word.init) else { return nil }
+    package init?(_ arguments: [String], in directory: FilePath = ".") {
+        guard let word = arguments.first.flatMap(Subcommand.init) else { return nil }
         let rest = Array(arguments.dropFirst())
-        let agents = ["--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version"]
-        if rest.contains(where: { agents.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0) }) {
+        let agentOptions = ["--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version"]
+        if rest.contains(where: { agentOptions.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0) }) {
             return nil
         }
-        if rest.isEmpty, Self.isConfiguration(folder.appending(word.rawValue)) { return nil }
-        (self.word, self.arguments) = (word, rest)
+        if rest.isEmpty, Self.isConfiguration(directory.appending(word.rawValue)) { return nil }
+        (self.subcommand, self.arguments) = (word, rest)
     }
 
     /// Returns whether the file is a configuration. It might not be, because `patroni token > token` also creates a
@@ -61,18 +61,18 @@ package struct MachineProgram: Sendable {
         signal(SIGPIPE, SIG_IGN)
         AsyncMain.run { [self] in
             LogSystem.bootstrap(LogSettings().options)
-            let status = await status()
+            let status = await execute()
             LogSystem.flush(within: .seconds(1))
             exit(status)
         }
     }
 
-    private func status() async -> Int32 {
-        let type = word.command
-        let command: any MachineCommand
+    private func execute() async -> Int32 {
+        let type = subcommand.command
+        let command: any NodeCommand
         do {
             var parsed = try type.parseAsRoot(OptionNames.separatingEmptyValues(arguments, helpDump: type._dumpHelp()))
-            guard let own = parsed as? any MachineCommand else {
+            guard let own = parsed as? any NodeCommand else {
                 // `--help` was given.
                 try parsed.run()
                 return 0
@@ -85,14 +85,14 @@ package struct MachineProgram: Sendable {
         }
         // Subprocesses that run as postgres might not have access to the operator's working directory.
         _ = chdir("/")
-        do throws(MachineFailure) { try await command.carryOut() } catch {
-            Output.complain("patroni \(word.rawValue): \(error)")
+        do throws(NodeError) { try await command.execute() } catch {
+            Output.printError("patroni \(subcommand.rawValue): \(error)")
             return 1
         }
         return 0
     }
 }
 
-protocol MachineCommand: ParsableCommand, SendableMetatype {
-    func carryOut() async throws(MachineFailure)
+protocol NodeCommand: ParsableCommand, SendableMetatype {
+    func execute() async throws(NodeError)
 }

@@ -3,39 +3,39 @@
 import ArgumentParser
 import PatroniPlatform
 
-struct CareCommand: MachineCommand {
+struct CareCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni care",
         abstract: "Renew this machine's certificates and look after its etcd; patroni-care.service runs this.")
 
-    func carryOut() async throws(MachineFailure) {
+    func execute() async throws(NodeError) {
         try Host.requireRoot()
         let host = Host()
-        let machine = try MachineRecord.require(host.layout)
+        let node = try NodeRecord.require(host.layout)
         // The service exits if it detects that the node has been removed.
         await withTaskGroup { group in
             group.addTask {
-                var care = MaintenanceDaemon(host, machine)
-                await care.run()
+                var daemon = MaintenanceDaemon(host, node)
+                await daemon.run()
             }
-            if machine.runsEtcd { group.addTask { await NodeMembership(host: host, machine: machine).watch() } }
+            if node.runsEtcd { group.addTask { await NodeMembership(host: host, node: node).watch() } }
             await group.next()
             group.cancelAll()
         }
     }
 }
 
-struct DoorCommand: MachineCommand {
+struct DoorCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni door",
         abstract: "Answer patroni join while a token is valid; patroni-door.service runs this.")
 
-    func carryOut() async throws(MachineFailure) {
+    func execute() async throws(NodeError) {
         try Host.requireRoot()
         let host = Host()
-        let door = JoinServer(host) { isWitness, client throws(MachineFailure) in
-            try await Invitation(from: host, isWitness: isWitness, client: client)
+        let server = JoinServer(host) { isWitness, client throws(NodeError) in
+            try await JoinBundle(from: host, isWitness: isWitness, client: client)
         }
-        try await door.serve(at: try MachineRecord.require(host.layout).address) { ServiceManager()?.tell("READY=1") }
+        try await server.serve(at: try NodeRecord.require(host.layout).address) { ServiceManager()?.notify("READY=1") }
     }
 }

@@ -6,7 +6,7 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-struct UnregisterCommand: MachineCommand {
+struct UnregisterCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni unregister",
         abstract: "Remove this member's data directory from Debian's list of clusters.",
@@ -16,21 +16,21 @@ struct UnregisterCommand: MachineCommand {
             patroni join and package upgrades do this automatically.
             """)
 
-    func carryOut() async throws(MachineFailure) {
-        try await Host.changing { host throws(MachineFailure) in try await Self.run(on: host) }
+    func execute() async throws(NodeError) {
+        try await Host.withExclusiveAccess { host throws(NodeError) in try await Self.run(on: host) }
     }
 
-    static func run(on host: Host) async throws(MachineFailure) {
+    static func run(on host: Host) async throws(NodeError) {
         // A witness has no database, and an unfinished setup unregisters the cluster when it is resumed.
-        if try MachineRecord.read(host.layout) != nil, !FileReading.exists(host.layout.memberFile) { return }
+        if try NodeRecord.read(host.layout) != nil, !FileReading.exists(host.layout.configurationFile) { return }
         let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
-        let postgres = try MachineFailure.catching {
-            try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here).local.postgres
+        let postgres = try NodeError.catching {
+            try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current).local.postgres
         }
         let registry = DebianRegistry(host: host)
         for cluster in await registry.clusters(owning: postgres.dataDirectory)
         where FileReading.areSame(cluster.configurationDirectory, postgres.configDirectory) {
-            throw MachineFailure(
+            throw NodeError(
                 "cannot unregister \(cluster.version)/\(cluster.name): the member uses its configuration directory\n"
                     + "HINT: Copy \"\(cluster.configurationDirectory)\" to a place outside /etc/postgresql, set "
                     + "postgresql.config_dir to the copy, and restart patroni.")
@@ -38,12 +38,12 @@ struct UnregisterCommand: MachineCommand {
         let clusters = try await registry.unregister(postgres.dataDirectory)
         let isPackageUpgrade = EnvironmentVariables.value("DPKG_MAINTSCRIPT_NAME") != nil
         if clusters.isEmpty, !isPackageUpgrade {
-            host.say("\"\(postgres.dataDirectory)\" is not registered as a Debian cluster.")
+            host.printLine("\"\(postgres.dataDirectory)\" is not registered as a Debian cluster.")
         }
         let configured = Parameters(postgres.parameters)
         let missing = clusters.flatMap(\.customParameters).filter { configured[$0] == nil }
         guard !missing.isEmpty else { return }
-        host.say(
+        host.printLine(
             "WARNING: these parameters from Debian's configuration are missing from the cluster's configuration: "
                 + "\(missing.joined(separator: ", "))\nHINT: Add them with \"patronictl edit-config -p NAME=VALUE\".")
     }

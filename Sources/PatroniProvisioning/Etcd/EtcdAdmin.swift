@@ -14,57 +14,57 @@ struct EtcdAdmin: Sendable {
     /// The client URLs that are queried for the member list.
     private let seeds: [String]
 
-    init(_ host: Host, seeds: [String]) throws(MachineFailure) {
+    init(_ host: Host, seeds: [String]) throws(NodeError) {
         var tls = ClientTLSSettings()
-        tls.authorities = host.layout.authority
+        tls.caFile = host.layout.caCertificate
         tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
-        http = try MachineFailure.catching { try HTTPTransport(tls: tls, time: host.time) }
+        http = try NodeError.catching { try HTTPTransport(tls: tls, time: host.time) }
         self.host = host
         self.seeds = seeds
     }
 
     /// Creates a client that queries this node's member first, and then the other known members.
-    init(_ host: Host, _ machine: MachineRecord) throws(MachineFailure) {
-        let own = host.layout.clientURL(machine.address)
-        let known = StoreFile(layout: host.layout).urls + (machine.plan?.etcdURLs ?? [])
+    init(_ host: Host, _ node: NodeRecord) throws(NodeError) {
+        let own = host.layout.clientURL(node.address)
+        let known = EtcdEndpointsFile(layout: host.layout).urls + (node.plan?.etcdURLs ?? [])
         try self.init(host, seeds: [own] + known.filter { $0 != own })
     }
 
     @discardableResult
     func call(_ url: String, _ path: String, _ body: JSONObject = [:], within limit: Duration = .seconds(10))
-        async throws(MachineFailure) -> JSON
+        async throws(NodeError) -> JSON
     {
         let request = HTTPRequest(.post, "\(url)/v3/\(path)", body: Array(body.text().utf8))
-        let answer: HTTPAnswer
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) { answer = try await http.send(request, by: host.time.now + limit) } catch {
-            throw MachineFailure("etcd does not answer: \(error)")
+            throw NodeError("etcd does not answer: \(error)")
         }
         let json = answer.json
         guard let json, answer.isSuccess else {
-            throw MachineFailure("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(answer.status)")")
+            throw NodeError("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(answer.status)")")
         }
         return json
     }
 
     /// Returns all members and their status. `excluded` is the URL of a member that is not expected to be running.
-    func survey(excluding excluded: String? = nil) async throws(MachineFailure) -> EtcdSurvey {
+    func clusterStatus(excluding excluded: String? = nil) async throws(NodeError) -> EtcdClusterStatus {
         var failures: [String] = []
-        var doubtful: EtcdSurvey?
+        var fallback: EtcdClusterStatus?
         for seed in seeds where seed != excluded {
-            do throws(MachineFailure) {
+            do throws(NodeError) {
                 let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
-                let survey = EtcdSurvey(members: await withStatus(rows.map(EtcdSurvey.Member.init)))
+                let etcdStatus = EtcdClusterStatus(members: await withStatus(rows.map(EtcdClusterStatus.Member.init)))
                 // A member that is isolated by a network partition might have a stale list.
-                if survey.hasMajority { return survey }
-                doubtful = doubtful ?? survey
+                if etcdStatus.hasQuorum { return etcdStatus }
+                fallback = fallback ?? etcdStatus
             } catch { failures.append("\(error)") }
         }
-        guard let doubtful else {
-            throw MachineFailure(
+        guard let fallback else {
+            throw NodeError(
                 "could not reach any etcd member, so they are down or port \(host.layout.ports.etcdClients) is blocked "
                     + "(\(failures.joined(separator: "; ")))")
         }
-        return doubtful
+        return fallback
     }
 
     /// Returns the `cluster/member/list` responses of the servers that have just confirmed their state with a quorum.
@@ -88,8 +88,8 @@ struct EtcdAdmin: Sendable {
         return line?.split(separator: " ").last.flatMap { Double($0) } ?? 0 > 0
     }
 
-    private func withStatus(_ members: [EtcdSurvey.Member]) async -> [EtcdSurvey.Member] {
-        await withTaskGroup(of: EtcdSurvey.Member.self) { group in
+    private func withStatus(_ members: [EtcdClusterStatus.Member]) async -> [EtcdClusterStatus.Member] {
+        await withTaskGroup(of: EtcdClusterStatus.Member.self) { group in
             for listed in members {
                 group.addTask {
                     var member = listed
@@ -97,7 +97,7 @@ struct EtcdAdmin: Sendable {
                         let status = try? await call(url, "maintenance/status", within: .seconds(3)),
                         status["header"]?["member_id"]?.string == member.id
                     else { return member }
-                    member.status = EtcdSurvey.Status(status)
+                    member.status = EtcdClusterStatus.Status(status)
                     return member
                 }
             }
@@ -106,9 +106,9 @@ struct EtcdAdmin: Sendable {
     }
 
     /// Returns the client URL of a healthy voter.
-    func voter(in survey: EtcdSurvey, besides id: String? = nil) throws(MachineFailure) -> String {
-        guard let url = survey.voters.first(where: { $0.isWell && $0.id != id })?.clientURL else {
-            throw MachineFailure("etcd has no leader: journalctl -u patroni-etcd on its machines tells why")
+    func healthyVoterURL(in etcdStatus: EtcdClusterStatus, excluding id: String? = nil) throws(NodeError) -> String {
+        guard let url = etcdStatus.voters.first(where: { $0.isHealthy && $0.id != id })?.clientURL else {
+            throw NodeError("etcd has no leader: journalctl -u patroni-etcd on its machines tells why")
         }
         return url
     }
@@ -117,83 +117,83 @@ struct EtcdAdmin: Sendable {
 
     /// Adds a node as a learner and returns the new membership. A learner does not count toward quorum, so a node that
     /// fails to start does not affect the cluster.
-    func addLearner(_ name: String, at address: String, hasData: Bool) async throws(MachineFailure) -> EtcdSurvey {
+    func addLearner(_ name: String, at address: String, hasData: Bool) async throws(NodeError) -> EtcdClusterStatus {
         var (hasSnapshot, isChecked) = (false, false)
         let own = host.layout.clientURL(address)
         // Retries are needed because etcd requires its voters to have been connected for five seconds, and accepts only
         // one learner at a time.
-        return try await eventually(within: .seconds(90)) { () throws(MachineFailure) in
-            let before: EtcdSurvey
-            do throws(MachineFailure) {
-                before = try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
-                    let survey = try await survey(excluding: own)
-                    if let conflict = survey.conflict(withName: name, at: address, hasData: hasData) {
-                        throw MachineFailure(conflict, isFinal: true)
+        return try await retrying(within: .seconds(90)) { () throws(NodeError) in
+            let before: EtcdClusterStatus
+            do throws(NodeError) {
+                before = try await retrying(within: .seconds(10)) { () throws(NodeError) in
+                    let etcdStatus = try await clusterStatus(excluding: own)
+                    if let conflict = etcdStatus.conflict(withName: name, at: address, hasData: hasData) {
+                        throw NodeError(conflict, isFinal: true)
                     }
-                    if let obstacle = survey.obstacle(toAdding: name, at: address, hasData: hasData) {
-                        throw MachineFailure(obstacle)
+                    if let obstacle = etcdStatus.blocker(toAdding: name, at: address, hasData: hasData) {
+                        throw NodeError(obstacle)
                     }
-                    return survey
+                    return etcdStatus
                 }
-            } catch { throw MachineFailure(error.description, isFinal: true) }
+            } catch { throw NodeError(error.description, isFinal: true) }
             if !isChecked { try await EtcdJoinCheck(host: host).run(before, address: address) }
             isChecked = true
             if before.member(at: address) != nil { return before }
             if let other = before.members.first(where: \.isLearner) {
-                throw MachineFailure(
+                throw NodeError(
                     "\(other.label) is joining, and etcd takes one new member at a time. Finish that machine's "
                         + "patroni join, or run patroni remove \(other.label) on a member")
             }
-            if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: try voter(in: before), before: "join") }
+            if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join") }
             hasSnapshot = true
             let body: JSONObject = ["peerURLs": [.string(host.layout.peerURL(address))], "isLearner": true]
-            let rows = try await call(try voter(in: before), "cluster/member/add", body)["members"]?.array ?? []
-            return EtcdSurvey(members: rows.map(EtcdSurvey.Member.init))
+            let rows = try await call(try healthyVoterURL(in: before), "cluster/member/add", body)["members"]?.array ?? []
+            return EtcdClusterStatus(members: rows.map(EtcdClusterStatus.Member.init))
         }
     }
 
     /// Promotes a learner, retrying until it has caught up. Returns the membership once the new voter is healthy.
-    func promote(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
-        try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
-            let now = try await survey()
-            guard let member = now.member(at: address) else {
-                throw MachineFailure("etcd has no member at \(address)\nHINT: Repeat this command.")
+    func promote(_ address: String) async throws(NodeError) -> EtcdClusterStatus {
+        try await retrying(within: .seconds(120)) { () throws(NodeError) in
+            let current = try await clusterStatus()
+            guard let member = current.member(at: address) else {
+                throw NodeError("etcd has no member at \(address)\nHINT: Repeat this command.")
             }
-            guard member.isWell else {
+            guard member.isHealthy else {
                 let state =
                     member.status == nil ? "is not responding at \(host.layout.clientURL(address))" : "has no leader"
-                throw MachineFailure(
+                throw NodeError(
                     "etcd on this node \(state)\nHINT: See \"journalctl -u patroni-etcd\". The other nodes must be able "
                         + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
             }
-            guard member.isLearner else { return now }
-            try await call(try voter(in: now), "cluster/member/promote", ["ID": .string(member.id)])
-            throw MachineFailure("etcd has not yet made this machine a voter")
+            guard member.isLearner else { return current }
+            try await call(try healthyVoterURL(in: current), "cluster/member/promote", ["ID": .string(member.id)])
+            throw NodeError("etcd has not yet made this machine a voter")
         }
     }
 
     /// Removes a member and returns the remaining membership.
     @discardableResult
-    func remove(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
+    func remove(_ address: String) async throws(NodeError) -> EtcdClusterStatus {
         var hasSnapshot = false
-        return try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            let now = try await survey()
-            guard let member = now.member(at: address) else { return now }
-            if let obstacle = now.obstacle(toRemoving: member) { throw MachineFailure(obstacle) }
-            let other = try voter(in: now, besides: member.id)
+        return try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            let current = try await clusterStatus()
+            guard let member = current.member(at: address) else { return current }
+            if let obstacle = current.blocker(toRemoving: member) { throw NodeError(obstacle) }
+            let other = try healthyVoterURL(in: current, excluding: member.id)
             if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: other, before: "removal") }
             hasSnapshot = true
-            try await handOver(from: member, in: now)
-            if !member.name.isEmpty { try await note(member.name, hasDeparted: true, other) }
+            try await transferLeadership(from: member, in: current)
+            if !member.name.isEmpty { try await recordDeparture(member.name, hasDeparted: true, other) }
             try await call(other, "cluster/member/remove", ["ID": .string(member.id)])
-            return EtcdSurvey(members: now.members.filter { $0.id != member.id })
+            return EtcdClusterStatus(members: current.members.filter { $0.id != member.id })
         }
     }
 
     /// Transfers etcd's leadership away from a member that is about to stop, which avoids an election.
-    func handOver(from member: EtcdSurvey.Member, in survey: EtcdSurvey) async throws(MachineFailure) {
-        guard member.leads, let url = member.clientURL,
-            let next = survey.voters.first(where: { $0.isWell && $0.id != member.id })
+    func transferLeadership(from member: EtcdClusterStatus.Member, in etcdStatus: EtcdClusterStatus) async throws(NodeError) {
+        guard member.isLeader, let url = member.clientURL,
+            let next = etcdStatus.voters.first(where: { $0.isHealthy && $0.id != member.id })
         else { return }
         try await call(url, "maintenance/transfer-leadership", ["targetID": .string(next.id)])
     }
@@ -201,12 +201,12 @@ struct EtcdAdmin: Sendable {
     // MARK: Node keys
 
     /// A prefix outside every cluster's path, so that agents never see these keys.
-    private static let folder = "/patroni-machines/"
+    private static let keyPrefix = "/patroni-machines/"
 
-    private static func key(_ name: String) -> JSON { .string(Base64.encode(folder + name)) }
+    private static func key(_ name: String) -> JSON { .string(Base64.encode(keyPrefix + name)) }
 
     /// Returns the nodes that have left or were removed, so that `patronictl top` does not report them as missing.
-    func departed(_ url: String) async throws(MachineFailure) -> [String] {
+    func departedNodes(_ url: String) async throws(NodeError) -> [String] {
         let range: JSONObject = [
             "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
         ]
@@ -216,14 +216,14 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    func note(_ name: String, hasDeparted: Bool, _ url: String) async throws(MachineFailure) {
+    func recordDeparture(_ name: String, hasDeparted: Bool, _ url: String) async throws(NodeError) {
         try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
     }
 
     /// Runs the closure while holding a lock in etcd. Returns false if another node holds the lock. After a failure,
     /// the lock is held until its lease expires.
-    func inTurn(_ name: String, _ url: String, _ chore: () async throws(MachineFailure) -> Void)
-        async throws(MachineFailure) -> Bool
+    func withLock(_ name: String, _ url: String, _ work: () async throws(NodeError) -> Void)
+        async throws(NodeError) -> Bool
     {
         let lease = try await call(url, "lease/grant", ["TTL": 300])["ID"] ?? .null
         let key = Self.key("turn")
@@ -231,9 +231,9 @@ struct EtcdAdmin: Sendable {
             "compare": [["key": key, "target": "CREATE", "create_revision": "0"]],
             "success": [["request_put": ["key": key, "value": .string(Base64.encode(name)), "lease": lease]]],
         ]
-        let isOurs = try await call(url, "kv/txn", claim)["succeeded"] == true
-        if isOurs { try await chore() }
+        let isAcquired = try await call(url, "kv/txn", claim)["succeeded"] == true
+        if isAcquired { try await work() }
         _ = try? await call(url, "lease/revoke", ["ID": lease])
-        return isOurs
+        return isAcquired
     }
 }

@@ -8,19 +8,19 @@ struct EtcdJoinCheck: Sendable {
 
     /// Checks the etcd version and the network ports. Only healthy voters are probed, so an unreachable port must be
     /// blocked by a firewall.
-    func run(_ survey: EtcdSurvey, address: String) async throws(MachineFailure) {
+    func run(_ etcdStatus: EtcdClusterStatus, address: String) async throws(NodeError) {
         let installed = try await host.tools.run(["etcd", "--version"]).split(separator: "\n").first?
             .split(separator: " ").last
-        if let obstacle = Self.versionObstacle(installed: String(installed ?? ""), survey) {
-            throw MachineFailure(obstacle, isFinal: true)
+        if let obstacle = Self.versionProblem(installed: String(installed ?? ""), etcdStatus) {
+            throw NodeError(obstacle, isFinal: true)
         }
         let ports = [host.layout.ports.etcdClients, host.layout.ports.etcdPeers]
-        let peers = survey.voters.filter { $0.isWell && $0.address != address }
+        let peers = etcdStatus.voters.filter { $0.isHealthy && $0.address != address }
         let blocked = await withTaskGroup(of: String?.self) { group in
             for port in ports {
                 for peer in peers {
                     group.addTask {
-                        for _ in 0..<2 where await Inspection.isTaken(port, at: peer.address) { return nil }
+                        for _ in 0..<2 where await SetupPreflight.isListening(port, at: peer.address) { return nil }
                         return "port \(port) on \(peer.label) (\(peer.address))"
                     }
                 }
@@ -29,8 +29,8 @@ struct EtcdJoinCheck: Sendable {
             return await group.reduce(into: [String]()) { if let port = $1 { $0.append(port) } }.sorted()
         }
         guard !blocked.isEmpty else { return }
-        throw MachineFailure(
-            "could not connect to \(blocked.listed("and"))\nHINT: Open TCP ports \(ports[0]) and \(ports[1]) between "
+        throw NodeError(
+            "could not connect to \(blocked.joinedAsList("and"))\nHINT: Open TCP ports \(ports[0]) and \(ports[1]) between "
                 + "all nodes, in both directions, and repeat this command.", isFinal: true)
     }
 
@@ -39,17 +39,17 @@ struct EtcdJoinCheck: Sendable {
     private func dropsPackets(_ port: Int, at address: String) async -> Bool {
         for _ in 0..<2 {
             let start = host.time.now
-            if await Inspection.isTaken(port, at: address) || host.time.now - start < .seconds(2) { return false }
+            if await SetupPreflight.isListening(port, at: address) || host.time.now - start < .seconds(2) { return false }
         }
         return true
     }
 
     /// Returns the reason why the installed version cannot join. The cluster runs at the minor version of its oldest
     /// member. A new member must have that version or one that the cluster could be upgraded to.
-    static func versionObstacle(installed: String, _ survey: EtcdSurvey) -> String? {
-        let versions = survey.voters.compactMap(\.status?.version)
+    static func versionProblem(installed: String, _ etcdStatus: EtcdClusterStatus) -> String? {
+        let versions = etcdStatus.voters.compactMap(\.status?.version)
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
-            EtcdUpgradePath(own: oldest, oldest: oldest).obstacle(to: installed) != nil
+            EtcdUpgradePath(local: oldest, oldest: oldest).blocker(to: installed) != nil
         else { return nil }
         return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
             + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "

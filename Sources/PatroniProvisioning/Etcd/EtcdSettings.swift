@@ -8,7 +8,7 @@ import PatroniSupport
 struct EtcdSettings: Sendable {
     static let defaultQuota: Int64 = 2 << 30
 
-    let layout: Layout
+    let layout: NodeLayout
 
     /// The backend quota in bytes that the file currently specifies.
     var quota: Int64 {
@@ -25,26 +25,26 @@ struct EtcdSettings: Sendable {
     }
 
     /// Accepts only `https://HOST:PORT`. Every etcd client can change the members' URLs, so they are untrusted input.
-    static func check(url: String) throws(MachineFailure) {
+    static func check(url: String) throws(NodeError) {
         let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#
         guard url.wholeMatch(of: pattern.matchingSemantics(.unicodeScalar)) == nil else { return }
-        throw MachineFailure(
+        throw NodeError(
             "invalid etcd member URL \(JSON.string(url).text()): expected https://HOST:PORT", isFinal: true)
     }
 
     /// Writes the file. `others` are the existing members, of which a new cluster has none.
-    func write(for machine: MachineRecord, joining others: [EtcdSurvey.Member]) throws(MachineFailure) {
-        let (client, peer) = (layout.clientURL(machine.address), layout.peerURL(machine.address))
-        for name in [machine.name, machine.scope] { try MachineRecord.check(name, as: "the name") }
+    func write(for node: NodeRecord, joining others: [EtcdClusterStatus.Member]) throws(NodeError) {
+        let (client, peer) = (layout.clientURL(node.address), layout.peerURL(node.address))
+        for name in [node.name, node.scope] { try NodeRecord.check(name, as: "the name") }
         for url in [client, peer] + others.map(\.peerURL) { try Self.check(url: url) }
         // etcd identifies the other members by their URLs, so a name that is empty or unsafe can be replaced.
         let members =
             others.enumerated().map { index, member in
-                "\(MachineRecord.isValid(name: member.name) ? member.name : "_\(index)")=\(member.peerURL)"
-            } + ["\(machine.name)=\(peer)"]
+                "\(NodeRecord.isValid(name: member.name) ? member.name : "_\(index)")=\(member.peerURL)"
+            } + ["\(node.name)=\(peer)"]
         let text = """
             # This machine's member of etcd. After a change: systemctl restart patroni-etcd, on one machine at a time.
-            ETCD_NAME=\(machine.name)
+            ETCD_NAME=\(node.name)
             ETCD_DATA_DIR=\(layout.etcdData)
 
             # Where agents and the other members reach it.
@@ -56,15 +56,15 @@ struct EtcdSettings: Sendable {
             # These count at the first start only; afterwards etcd remembers its members.
             ETCD_INITIAL_CLUSTER=\(members.joined(separator: ","))
             ETCD_INITIAL_CLUSTER_STATE=\(others.isEmpty ? "new" : "existing")
-            ETCD_INITIAL_CLUSTER_TOKEN=\(machine.scope)
+            ETCD_INITIAL_CLUSTER_TOKEN=\(node.scope)
 
             # Only certificates of the cluster's authority get in. etcd reads a renewed one without a restart.
             ETCD_CLIENT_CERT_AUTH=true
-            ETCD_TRUSTED_CA_FILE=\(layout.etcdAuthority)
+            ETCD_TRUSTED_CA_FILE=\(layout.etcdCACertificate)
             ETCD_CERT_FILE=\(layout.etcdIdentity)
             ETCD_KEY_FILE=\(layout.etcdIdentity)
             ETCD_PEER_CLIENT_CERT_AUTH=true
-            ETCD_PEER_TRUSTED_CA_FILE=\(layout.etcdAuthority)
+            ETCD_PEER_TRUSTED_CA_FILE=\(layout.etcdCACertificate)
             ETCD_PEER_CERT_FILE=\(layout.etcdIdentity)
             ETCD_PEER_KEY_FILE=\(layout.etcdIdentity)
 
@@ -77,10 +77,10 @@ struct EtcdSettings: Sendable {
             ETCD_PRE_VOTE=true
 
             """
-        try OwnedFile.write(layout.etcdSettings, text, for: .group(of: layout.etcd))
+        try OwnedFile.write(layout.etcdSettings, text, for: .group(of: layout.etcdUser))
     }
 }
 
-extension MachineRecord {
+extension NodeRecord {
     static func isValid(name: String) -> Bool { (try? check(name, as: "the name")) != nil }
 }

@@ -5,21 +5,21 @@ import PatroniSupport
 import SystemPackage
 
 struct EtcdSnapshots: Sendable {
-    static let kept = 5
+    static let retentionCount = 5
 
     let host: Host
 
-    func take(from url: String, before change: String) async throws(MachineFailure) {
+    func take(from url: String, before change: String) async throws(NodeError) {
         _ = try await take(from: url, label: "before-\(change)")
     }
 
     /// Takes a snapshot and returns its path. Only snapshots whose label starts with `before-` are rotated.
-    func take(from url: String, label: String) async throws(MachineFailure) -> FilePath {
+    func take(from url: String, label: String) async throws(NodeError) -> FilePath {
         let layout = host.layout
         try EtcdSettings.check(url: url)
-        return try await keep(label) { file throws(MachineFailure) in
+        return try await save(label) { file throws(NodeError) in
             try await host.tools.run([
-                "etcdctl", "--endpoints", url, "--cacert", layout.authority.string, "--cert",
+                "etcdctl", "--endpoints", url, "--cacert", layout.caCertificate.string, "--cert",
                 layout.memberIdentity.string, "--key", layout.memberIdentity.string, "snapshot", "save", file.string,
             ])
         }
@@ -27,31 +27,31 @@ struct EtcdSnapshots: Sendable {
 
     /// Copies the database file of the stopped local member. The copy has no checksum, so restoring it requires
     /// `--skip-hash-check`.
-    func copyOwn(before change: String) async throws(MachineFailure) {
-        _ = try await keep("before-\(change)") { file throws(MachineFailure) in
+    func copyLocalDatabase(before change: String) async throws(NodeError) {
+        _ = try await save("before-\(change)") { file throws(NodeError) in
             try await host.tools.run(["cp", host.layout.etcdData.appending("member/snap/db").string, file.string])
             try await host.tools.run(["sync", file.string])
         }
     }
 
-    private func keep(_ label: String, _ write: (FilePath) async throws(MachineFailure) -> Void)
-        async throws(MachineFailure) -> FilePath
+    private func save(_ label: String, _ write: (FilePath) async throws(NodeError) -> Void)
+        async throws(NodeError) -> FilePath
     {
-        let folder = host.layout.snapshots
-        try OwnedFile.folder(folder, for: .owner)
+        let directory = host.layout.snapshots
+        try OwnedFile.createDirectory(directory, for: .owner)
         let time = host.time.wallTime.iso8601().prefix(19).filter { $0 != ":" }
         let new = "\(time)Z-\(label).db"
-        try await host.withScratch { scratch throws(MachineFailure) in
+        try await host.withScratch { scratch throws(NodeError) in
             try await write(scratch.appending("snapshot"))
-            try MachineFailure.catching {
-                try DurableFile.move(scratch.appending("snapshot"), to: folder.appending(new))
+            try NodeError.catching {
+                try DurableFile.move(scratch.appending("snapshot"), to: directory.appending(new))
             }
         }
-        let names = try MachineFailure.catching { try FileReading.names(in: folder) }
+        let names = try NodeError.catching { try FileReading.names(in: directory) }
         // The new snapshot is never removed, even if it sorts first because the clock is behind.
-        for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.kept) where name != new {
-            try OwnedFile.remove(folder.appending(name))
+        for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.retentionCount) where name != new {
+            try OwnedFile.remove(directory.appending(name))
         }
-        return folder.appending(new)
+        return directory.appending(new)
     }
 }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-struct EtcdSurvey: Sendable, Equatable {
+struct EtcdClusterStatus: Sendable, Equatable {
     struct Member: Sendable, Equatable {
         /// The member ID in decimal, as the JSON gateway returns it.
         var id: String
@@ -19,8 +19,8 @@ struct EtcdSurvey: Sendable, Equatable {
         init(_ row: JSON) {
             id = row["ID"]?.string ?? ""
             name = row["name"]?.string ?? ""
-            peerURL = row["peerURLs"].words.first ?? ""
-            clientURL = row["clientURLs"].words.first { (try? EtcdSettings.check(url: $0)) != nil }
+            peerURL = row["peerURLs"].stringArray.first ?? ""
+            clientURL = row["clientURLs"].stringArray.first { (try? EtcdSettings.check(url: $0)) != nil }
             isLearner = row["isLearner"]?.bool ?? false
             status = row["status"]?.object.map { Status(.object($0)) }
         }
@@ -28,20 +28,20 @@ struct EtcdSurvey: Sendable, Equatable {
         var json: JSON {
             [
                 "ID": .string(id), "name": .string(name), "peerURLs": [.string(peerURL)],
-                "clientURLs": JSON(words: clientURL.map { [$0] } ?? []), "isLearner": .bool(isLearner),
+                "clientURLs": JSON(strings: clientURL.map { [$0] } ?? []), "isLearner": .bool(isLearner),
                 "status": status?.json ?? .null,
             ]
         }
 
-        var address: String { EtcdSurvey.host(of: peerURL) ?? "" }
+        var address: String { EtcdClusterStatus.host(of: peerURL) ?? "" }
         /// The name to show to the operator. It appears in suggested commands, so it never contains special characters.
         var label: String {
-            if MachineRecord.isValid(name: name) { return name }
+            if NodeRecord.isValid(name: name) { return name }
             return (try? EtcdSettings.check(url: peerURL)) == nil ? "invalid-member" : address
         }
         /// Whether the member responds and has a leader, so that it counts toward quorum.
-        var isWell: Bool { status?.leader != nil }
-        var leads: Bool { status?.leader == id }
+        var isHealthy: Bool { status?.leader != nil }
+        var isLeader: Bool { status?.leader == id }
     }
 
     /// The response to `maintenance/status`, in which numbers are strings and zero values are omitted.
@@ -55,16 +55,16 @@ struct EtcdSurvey: Sendable, Equatable {
         var size: Int64 { Int64(json["dbSize"]?.string ?? "") ?? 0 }
         var sizeInUse: Int64 { Int64(json["dbSizeInUse"]?.string ?? "") ?? size }
         var revision: String { json["header"]?["revision"]?.string ?? "0" }
-        func hasAlarm(_ name: String) -> Bool { json["errors"].words.contains { $0.contains("alarm:\(name)") } }
+        func hasAlarm(_ name: String) -> Bool { json["errors"].stringArray.contains { $0.contains("alarm:\(name)") } }
     }
 
     var members: [Member]
 
     var voters: [Member] { members.filter { !$0.isLearner } }
     /// The labels of the unhealthy voters.
-    private var silent: [String] { voters.filter { !$0.isWell }.map(\.label) }
-    var hasMajority: Bool { voters.count(where: \.isWell) > voters.count / 2 }
-    var isWhole: Bool { members.allSatisfy { $0.isWell && !$0.isLearner } }
+    private var unhealthyVoters: [String] { voters.filter { !$0.isHealthy }.map(\.label) }
+    var hasQuorum: Bool { voters.count(where: \.isHealthy) > voters.count / 2 }
+    var isFullyHealthy: Bool { members.allSatisfy { $0.isHealthy && !$0.isLearner } }
     var clientURLs: [String] { voters.compactMap(\.clientURL) }
     func hasAlarm(_ name: String) -> Bool { members.contains { $0.status?.hasAlarm(name) == true } }
 
@@ -77,9 +77,9 @@ struct EtcdSurvey: Sendable, Equatable {
     /// Returns an error message if another member has this name or address. `hasData` is true if the node has that
     /// member's data from an earlier run.
     func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
-        if let twin = members.first(where: { $0.name == name && $0.address != address }) {
+        if let duplicate = members.first(where: { $0.name == name && $0.address != address }) {
             return
-                "the name \"\(name)\" is already used by the node at \(twin.address)\nHINT: Choose another --name (run "
+                "the name \"\(name)\" is already used by the node at \(duplicate.address)\nHINT: Choose another --name (run "
                 + "\"patroni leave\" first if a join has begun on this node). If that node is permanently lost, run "
                 + "\"patroni remove \(name)\" on a remaining node."
         }
@@ -89,38 +89,38 @@ struct EtcdSurvey: Sendable, Equatable {
     }
 
     /// Returns the reason why a node with this name and address cannot be added.
-    func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
+    func blocker(toAdding name: String, at address: String, hasData: Bool) -> String? {
         if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
-        if silent.isEmpty || member(at: address) != nil { return nil }
-        return "could not add an etcd member: \(silent.listed("and")) did not respond\nHINT: Check patroni-etcd there, "
+        if unhealthyVoters.isEmpty || member(at: address) != nil { return nil }
+        return "could not add an etcd member: \(unhealthyVoters.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
             + "and that its client port is open. If a node is permanently lost, run "
-            + "\"patroni remove \(silent.joined(separator: " "))\" on a remaining node."
+            + "\"patroni remove \(unhealthyVoters.joined(separator: " "))\" on a remaining node."
     }
 
     /// Returns the reason why the remaining members could not continue without this one.
-    func obstacle(toRemoving member: Member) -> String? {
+    func blocker(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {
             return "\(member.label) is the cluster's only machine. Let another one join first; patroni leave --force "
                 + "ends the cluster, and keeps PostgreSQL's data"
         }
-        guard hasMajority else {
+        guard hasQuorum else {
             let unreachable = voters.filter { $0.status == nil }.map(\.label)
             return "could not change etcd membership: etcd has no majority"
-                + (unreachable.isEmpty ? "" : " without \(unreachable.listed("and"))")
+                + (unreachable.isEmpty ? "" : " without \(unreachable.joinedAsList("and"))")
                 + "\nHINT: Restore these nodes. If they are permanently lost, run \"patroni remove --force\" with their "
                 + "names on the surviving database node."
         }
-        let well = rest.count(where: \.isWell)
-        if well > rest.count / 2 { return nil }
+        let healthyCount = rest.count(where: \.isHealthy)
+        if healthyCount > rest.count / 2 { return nil }
         return
-            "without \(member.label) only \(well) of etcd's \(rest.count) voters would answer, which is no majority. "
-            + "Bring \(silent.listed("and")) back first, or run patroni remove \(silent.joined(separator: " ")) if "
+            "without \(member.label) only \(healthyCount) of etcd's \(rest.count) voters would answer, which is no majority. "
+            + "Bring \(unhealthyVoters.joinedAsList("and")) back first, or run patroni remove \(unhealthyVoters.joined(separator: " ")) if "
             + "that machine is gone for good"
     }
 
     /// Returns a warning if there are two voters, because such a cluster tolerates no failures.
-    static func advice(voters: Int) -> String? {
+    static func voterCountWarning(voters: Int) -> String? {
         voters == 2
             ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "
                 + "One with --witness will do." : nil

@@ -6,7 +6,7 @@ import SystemPackage
 
 struct EtcdUpgradePath: Sendable, Equatable {
     /// The version that this node's member runs.
-    var own: String
+    var local: String
     /// The lowest version among all members.
     var oldest: String
 
@@ -21,13 +21,13 @@ struct EtcdUpgradePath: Sendable, Equatable {
     }
 
     func isDowngrade(to new: String) -> Bool {
-        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(own).prefix(2))
+        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(local).prefix(2))
     }
 
     /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
-    func obstacle(to new: String) -> String? {
+    func blocker(to new: String) -> String? {
         let (target, lowest) = (Self.numbers(new), Self.numbers(oldest))
-        if !target.isEmpty, target.prefix(2) == Self.numbers(own).prefix(2) { return nil }
+        if !target.isEmpty, target.prefix(2) == Self.numbers(local).prefix(2) { return nil }
         guard !target.isEmpty, !lowest.isEmpty, !isDowngrade(to: new), target[0] == lowest[0],
             target[1] - 1 <= lowest[1]
         else {
@@ -41,7 +41,7 @@ struct EtcdUpgradePath: Sendable, Equatable {
             + "later 3.5 release on all nodes first."
     }
 
-    static func installedVersion(_ tools: Tools) async -> String? {
+    static func installedVersion(_ tools: ToolRunner) async -> String? {
         let text = try? await tools.run(["/usr/bin/etcd", "--version"])
         return text?.split(separator: "\n").first?.split(separator: " ").last.map(String.init)
     }
@@ -49,22 +49,22 @@ struct EtcdUpgradePath: Sendable, Equatable {
 
 // The maintenance service records the versions, so that a reboot cannot perform an upgrade that the service has refused.
 extension EtcdUpgradePath {
-    static func file(_ layout: Layout) -> FilePath { layout.etcdConfiguration.appending("versions.json") }
+    static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfiguration.appending("versions.json") }
 
-    static func recorded(_ layout: Layout) -> EtcdUpgradePath? {
+    static func recorded(_ layout: NodeLayout) -> EtcdUpgradePath? {
         let json = try? JSON.parse(try FileReading.bytes(file(layout)))
         guard let own = json?["own"]?.string, let oldest = json?["oldest"]?.string else { return nil }
-        return EtcdUpgradePath(own: own, oldest: oldest)
+        return EtcdUpgradePath(local: own, oldest: oldest)
     }
 
     /// Records the versions. Unless `isComplete` is true, the previously recorded oldest version is kept, because an
     /// unresponsive member might still run it.
-    func record(_ layout: Layout, isComplete: Bool) throws(MachineFailure) {
+    func record(_ layout: NodeLayout, isComplete: Bool) throws(NodeError) {
         var new = self
         let previous = Self.recorded(layout)
         if let previous, !isComplete, Self.isOlder(previous.oldest, than: oldest) { new.oldest = previous.oldest }
         guard new != previous else { return }
-        let json: JSON = ["own": .string(new.own), "oldest": .string(new.oldest)]
+        let json: JSON = ["own": .string(new.local), "oldest": .string(new.oldest)]
         try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
     }
 }

@@ -3,74 +3,74 @@
 import PatroniClusterModel
 import PatroniSupport
 
-struct EtcdUpkeep: Sendable {
+struct EtcdMaintenance: Sendable {
     let admin: EtcdAdmin
     let host: Host
 
     /// Performs a task and returns a description of it. Returns nil if another node holds the maintenance lock or a
     /// member has become unhealthy.
-    func carryOut(_ chore: EtcdChore, _ condition: EtcdCondition) async throws(MachineFailure) -> String? {
-        guard let own = condition.own, let url = own.clientURL else { return nil }
+    func perform(_ task: EtcdMaintenanceTask, _ health: EtcdHealth) async throws(NodeError) -> String? {
+        guard let own = health.localMember, let url = own.clientURL else { return nil }
         // A full etcd grants no leases, so the lock cannot be taken. It also accepts no writes that the task could
         // disturb.
-        if chore == .freeSpace { return try await freeSpace(condition, url) }
-        var done: String?
-        _ = try await admin.inTurn(own.name, url) { () throws(MachineFailure) in
-            let now = try await admin.survey()
-            guard now.isWhole, let own = now.member(at: condition.address) else { return }
-            if chore == .defragment, let obstacle = condition.spaceObstacle(for: own) { throw MachineFailure(obstacle) }
-            try await admin.handOver(from: own, in: now)
-            if chore == .restart {
+        if task == .freeSpace { return try await freeSpace(health, url) }
+        var summary: String?
+        _ = try await admin.withLock(own.name, url) { () throws(NodeError) in
+            let current = try await admin.clusterStatus()
+            guard current.isFullyHealthy, let own = current.member(at: health.address) else { return }
+            if task == .defragment, let obstacle = health.spaceProblem(for: own) { throw NodeError(obstacle) }
+            try await admin.transferLeadership(from: own, in: current)
+            if task == .restart {
                 try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
                 try await host.services.restart(Services.etcd)
-                done = "restarted etcd, whose program was replaced: \(condition.installed ?? "") runs"
+                summary = "restarted etcd, whose program was replaced: \(health.installedVersion ?? "") runs"
             } else {
                 try await admin.call(url, "maintenance/defragment", within: .seconds(120))
-                done = "defragmented etcd"
+                summary = "defragmented etcd"
             }
-            try await eventually(within: .seconds(60)) { () throws(MachineFailure) in
-                guard try await admin.survey().isWhole else { throw MachineFailure("etcd has not become whole again") }
+            try await retrying(within: .seconds(60)) { () throws(NodeError) in
+                guard try await admin.clusterStatus().isFullyHealthy else { throw NodeError("etcd has not become whole again") }
             }
         }
-        return done
+        return summary
     }
 
     /// Compacts etcd and defragments all members. A member that stayed full would raise the alarm again, possibly
     /// before its own node has detected it.
-    private func freeSpace(_ condition: EtcdCondition, _ url: String) async throws(MachineFailure) -> String {
+    private func freeSpace(_ health: EtcdHealth, _ url: String) async throws(NodeError) -> String {
         // The error is ignored, because the call fails if another node has already compacted to this revision.
-        let compaction: JSONObject = ["revision": JSON(condition.own?.status?.revision), "physical": true]
+        let compaction: JSONObject = ["revision": JSON(health.localMember?.status?.revision), "physical": true]
         _ = try? await admin.call(url, "kv/compaction", compaction, within: .seconds(120))
-        var obstacles: [String] = []
-        for var member in condition.survey.members where member.isWell {
+        var problems: [String] = []
+        for var member in health.clusterStatus.members where member.isHealthy {
             guard let url = member.clientURL else { continue }
             // The compaction has reduced the amount that has to be copied.
-            member.status = EtcdSurvey.Status(try await admin.call(url, "maintenance/status"))
-            if member.status?.size ?? 0 < condition.quota / 2 { continue }
-            if let obstacle = condition.spaceObstacle(for: member) {
-                obstacles.append(obstacle)
+            member.status = EtcdClusterStatus.Status(try await admin.call(url, "maintenance/status"))
+            if member.status?.size ?? 0 < health.quota / 2 { continue }
+            if let obstacle = health.spaceProblem(for: member) {
+                problems.append(obstacle)
                 continue
             }
             // Each member compacts independently, so it can finish later than the one that received the request.
-            try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
-                if try await size(at: url) < condition.quota / 2 { return }
+            try await retrying(within: .seconds(10)) { () throws(NodeError) in
+                if try await size(at: url) < health.quota / 2 { return }
                 try await admin.call(url, "maintenance/defragment", within: .seconds(120))
                 let size = try await size(at: url)
-                guard size < condition.quota / 10 * 9 else {
-                    throw MachineFailure("etcd's keys alone take \(ByteCount(size).short), so it stays full")
+                guard size < health.quota / 10 * 9 else {
+                    throw NodeError("etcd's keys alone take \(ByteCount(size).humanReadable), so it stays full")
                 }
             }
         }
-        guard obstacles.isEmpty else { throw MachineFailure("etcd is still full. " + obstacles.joined(separator: " ")) }
+        guard problems.isEmpty else { throw NodeError("etcd is still full. " + problems.joined(separator: " ")) }
         for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
         where alarm["alarm"] == "NOSPACE" {
-            let end: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]
-            try await admin.call(url, "maintenance/alarm", end)
+            let deactivation: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]
+            try await admin.call(url, "maintenance/alarm", deactivation)
         }
         return "compacted and defragmented etcd, which was full, and ended its alarm"
     }
 
-    private func size(at url: String) async throws(MachineFailure) -> Int64 {
-        EtcdSurvey.Status(try await admin.call(url, "maintenance/status")).size
+    private func size(at url: String) async throws(NodeError) -> Int64 {
+        EtcdClusterStatus.Status(try await admin.call(url, "maintenance/status")).size
     }
 }

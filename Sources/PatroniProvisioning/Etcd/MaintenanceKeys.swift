@@ -19,7 +19,7 @@ struct MaintenanceKeys: Sendable {
     }
 
     /// Returns the values, keyed by node name.
-    func read(_ kind: Kind) async throws(MachineFailure) -> [String: String] {
+    func read(_ kind: Kind) async throws(NodeError) -> [String: String] {
         let prefix = Self.directory(kind)
         let range: JSONObject = [
             "key": Self.key(kind, ""), "range_end": .string(Base64.encode(prefix + "0")), "serializable": true,
@@ -32,11 +32,11 @@ struct MaintenanceKeys: Sendable {
         return values
     }
 
-    func put(_ kind: Kind, _ node: String, _ value: String) async throws(MachineFailure) {
+    func put(_ kind: Kind, _ node: String, _ value: String) async throws(NodeError) {
         try await admin.call(url, "kv/put", ["key": Self.key(kind, node), "value": .string(Base64.encode(value))])
     }
 
-    func delete(_ kind: Kind, _ node: String) async throws(MachineFailure) {
+    func delete(_ kind: Kind, _ node: String) async throws(NodeError) {
         try await admin.call(url, "kv/deleterange", ["key": Self.key(kind, node)])
     }
 }

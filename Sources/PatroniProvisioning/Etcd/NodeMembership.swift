@@ -10,17 +10,17 @@ import SystemPackage
 /// services are stopped.
 struct NodeMembership: Sendable {
     let host: Host
-    let machine: MachineRecord
+    let node: NodeRecord
 
-    var path: FilePath { host.layout.root.appending(EtcdMembership.path(scope: machine.scope).components) }
-    private var peerURL: String { host.layout.peerURL(machine.address) }
+    var path: FilePath { host.layout.root.appending(EtcdMembership.path(scope: node.scope).components) }
+    private var peerURL: String { host.layout.peerURL(node.address) }
 
     /// Stores the identity of the local etcd member. Returns false if that member is down or has no leader.
     @discardableResult
-    func record(_ admin: EtcdAdmin) async throws(MachineFailure) -> Bool {
-        let url = host.layout.clientURL(machine.address)
+    func record(_ admin: EtcdAdmin) async throws(NodeError) -> Bool {
+        let url = host.layout.clientURL(node.address)
         guard let status = try? await admin.call(url, "maintenance/status", within: .seconds(3)),
-            EtcdSurvey.Status(status).leader != nil, let clusterID = status["header"]?["cluster_id"]?.string,
+            EtcdClusterStatus.Status(status).leader != nil, let clusterID = status["header"]?["cluster_id"]?.string,
             let memberID = status["header"]?["member_id"]?.string
         else { return false }
         let stored = EtcdMembership.read(path)
@@ -31,19 +31,19 @@ struct NodeMembership: Sendable {
 
     /// Returns true only if the removal is proven. If no other node is reachable, this node remains a member.
     func isRemoved() async -> Bool {
-        guard machine.runsEtcd else { return false }
+        guard node.runsEtcd else { return false }
         let membership = current
         if membership.isRemoved { return true }
-        guard let admin = try? EtcdAdmin(host, machine) else { return false }
+        guard let admin = try? EtcdAdmin(host, node) else { return false }
         return await admin.currentMemberLists().contains(where: membership.isAbsent)
     }
 
     /// Throws if this node has been removed. A join that has not completed its etcd step is exempt, because resuming it
     /// adds the node.
-    func requireMember() async throws(MachineFailure) {
-        if let step = machine.plan?.next, step == .certificates || step == .etcd { return }
+    func requireMember() async throws(NodeError) {
+        if let step = node.plan?.nextStep, step == .certificates || step == .etcd { return }
         guard await isRemoved() else { return }
-        throw MachineFailure("\(EtcdMembership.removalMessage)\nHINT: \(EtcdMembership.removalHint)")
+        throw NodeError("\(EtcdMembership.removalMessage)\nHINT: \(EtcdMembership.removalHint)")
     }
 
     /// Monitors the membership, and returns after this node has been removed and its services are stopped.
@@ -51,8 +51,8 @@ struct NodeMembership: Sendable {
         let log = Logger(label: "patroni.care")
         var admin: EtcdAdmin?
         while !Task.isCancelled {
-            admin = admin ?? (try? EtcdAdmin(host, machine))
-            do throws(MachineFailure) {
+            admin = admin ?? (try? EtcdAdmin(host, node))
+            do throws(NodeError) {
                 if let admin, try await enforce(admin) {
                     return log.error(
                         "\(EtcdMembership.removalMessage), so its services are disabled. \(EtcdMembership.removalHint)")
@@ -63,17 +63,17 @@ struct NodeMembership: Sendable {
     }
 
     /// If this node has been removed, stops and disables its services and returns true. No data is deleted.
-    private func enforce(_ admin: EtcdAdmin) async throws(MachineFailure) -> Bool {
+    private func enforce(_ admin: EtcdAdmin) async throws(NodeError) -> Bool {
         if try await record(admin) { return false }
-        guard await isRemoved(), let lock = MachineLock(host.layout.lock) else { return false }
+        guard await isRemoved(), let lock = NodeLock(host.layout.lock) else { return false }
         defer { lock.release() }
         var membership = current
         membership.isRemoved = true
         try write(membership)
-        for unit in [Services.door, Services.agent, Services.etcd] { try await host.services.switchOff(unit) }
+        for unit in [Services.joinService, Services.agent, Services.etcd] { try await host.services.disableAndStop(unit) }
         // In maintenance mode the agent leaves PostgreSQL running. SIGINT requests a fast shutdown.
         _ = try await host.tools.succeeds(["systemctl", "kill", "--signal=INT", Services.agent])
-        try await host.tools.run(["systemctl", "disable", Services.care])
+        try await host.tools.run(["systemctl", "disable", Services.maintenance])
         return true
     }
 
@@ -83,7 +83,7 @@ struct NodeMembership: Sendable {
         EtcdMembership.read(path) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
     }
 
-    private func write(_ membership: EtcdMembership) throws(MachineFailure) {
+    private func write(_ membership: EtcdMembership) throws(NodeError) {
         try OwnedFile.write(path, membership.json.text(.spaced) + "\n", for: .all)
     }
 }

@@ -11,7 +11,7 @@ struct NodeStatus: Sendable, Equatable {
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
-    func exchange(as name: String, among survey: EtcdSurvey, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
+    func exchange(as name: String, among etcdStatus: EtcdClusterStatus, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
         var all = ((try? await keys.read(.status)) ?? [:]).compactMapValues(NodeStatus.init(text:))
         if all[name].map(isClose(to:)) != true, (try? await keys.put(.status, name, text)) == nil {
             // A full etcd rejects writes but accepts deletions. A missing value is safer than one that is too high.
@@ -19,7 +19,7 @@ struct NodeStatus: Sendable, Equatable {
         }
         all[name] = self
         return all.filter { entry in
-            MachineRecord.isValid(name: entry.key) && survey.members.contains { $0.name == entry.key }
+            NodeRecord.isValid(name: entry.key) && etcdStatus.members.contains { $0.name == entry.key }
         }
     }
 

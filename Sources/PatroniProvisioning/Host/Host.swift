@@ -5,43 +5,43 @@ import PatroniPlatform
 import SystemPackage
 
 struct Host: Sendable {
-    var layout = Layout()
-    var tools = Tools()
+    var layout = NodeLayout()
+    var tools = ToolRunner()
     var time: any TimeSource = SystemTime()
-    var say: @Sendable (String) -> Void = { Output.write($0 + "\n", to: STDOUT_FILENO) }
+    var printLine: @Sendable (String) -> Void = { Output.write($0 + "\n", to: STDOUT_FILENO) }
 
     var services: Services { Services(tools: tools) }
-    var asPostgres: Tools { tools.running(as: layout.postgres) }
+    var asPostgres: ToolRunner { tools.running(as: layout.postgresUser) }
 
     /// Runs a command that modifies the node. It requires root and holds the node's lock.
-    static func changing(_ body: (Host) async throws(MachineFailure) -> Void) async throws(MachineFailure) {
+    static func withExclusiveAccess(_ body: (Host) async throws(NodeError) -> Void) async throws(NodeError) {
         try requireRoot()
-        let (lock, tools) = try await MachineLock.take(Layout())
+        let (lock, tools) = try await NodeLock.acquire(NodeLayout())
         defer { lock.release() }
         try await body(Host(tools: tools))
     }
 
-    static func requireRoot() throws(MachineFailure) {
-        guard Machine.isSuperuser else { throw MachineFailure("this manages services and keys: run it as root") }
+    static func requireRoot() throws(NodeError) {
+        guard SystemInfo.isSuperuser else { throw NodeError("this manages services and keys: run it as root") }
     }
 
     /// Prompts for confirmation, and throws unless the operator agrees.
-    func confirm(unless isAgreed: Bool) async throws(MachineFailure) {
+    func confirm(unless isAgreed: Bool) async throws(NodeError) {
         if isAgreed { return }
         Output.write("Go on? [y/N] ", to: STDOUT_FILENO)
         let answer = await offPool { () -> String? in readLine() }
-        guard let answer else { throw MachineFailure("no answer, so nothing was changed; --yes goes on without one") }
+        guard let answer else { throw NodeError("no answer, so nothing was changed; --yes goes on without one") }
         guard ["y", "yes"].contains(answer.lowercased().filter { !$0.isWhitespace }) else {
-            throw MachineFailure("nothing was changed")
+            throw NodeError("nothing was changed")
         }
     }
 
     /// Runs `body` with an empty temporary directory that only root can read.
-    func withScratch<Value>(_ body: (FilePath) async throws(MachineFailure) -> Value) async throws(MachineFailure)
+    func withScratch<Value>(_ body: (FilePath) async throws(NodeError) -> Value) async throws(NodeError)
         -> Value
     {
         try OwnedFile.remove(layout.scratch)
-        try OwnedFile.folder(layout.scratch, for: .owner)
+        try OwnedFile.createDirectory(layout.scratch, for: .owner)
         defer { try? OwnedFile.remove(layout.scratch) }
         return try await body(layout.scratch)
     }

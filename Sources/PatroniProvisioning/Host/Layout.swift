@@ -4,46 +4,46 @@ import PatroniClusterModel
 import SystemPackage
 
 /// These paths must match the units in deploy/systemd.
-struct Layout: Sendable {
+struct NodeLayout: Sendable {
     /// A prefix for all paths, which is empty in production.
     var root: FilePath = "/"
     var ports = Ports()
     /// The system users that run PostgreSQL and etcd.
-    var postgres = "postgres"
-    var etcd = "etcd"
+    var postgresUser = "postgres"
+    var etcdUser = "etcd"
     /// A directory that replaces the shared scratch directory in a process that does not hold the node's lock.
     var privateScratch: FilePath?
 
     struct Ports: Sendable {
         var restAPI = 8008
-        var door = 8009
+        var joinService = 8009
         var etcdClients = 2379
         var etcdPeers = 2380
     }
 
     // The agent can read the following files.
     var configuration: FilePath { root.appending("etc/patroni") }
-    var memberFile: FilePath { configuration.appending("patroni.yml") }
+    var configurationFile: FilePath { configuration.appending("patroni.yml") }
     /// Its name sorts after `patroni.yml`, so its list of etcd servers takes precedence.
-    var storeFile: FilePath { configuration.appending("store.yml") }
+    var endpointsFile: FilePath { configuration.appending("store.yml") }
     var certificates: FilePath { configuration.appending("tls") }
-    var authority: FilePath { certificates.appending("ca.crt") }
+    var caCertificate: FilePath { certificates.appending("ca.crt") }
     /// The certificate and the key share a file, so that one rename replaces both.
     var memberIdentity: FilePath { certificates.appending("member.pem") }
 
     // etcd can read the following files, but not the passwords in the agent's.
     var etcdConfiguration: FilePath { root.appending("etc/patroni-etcd") }
     var etcdSettings: FilePath { etcdConfiguration.appending("etcd.conf") }
-    var etcdAuthority: FilePath { etcdConfiguration.appending("ca.crt") }
+    var etcdCACertificate: FilePath { etcdConfiguration.appending("ca.crt") }
     var etcdIdentity: FilePath { etcdConfiguration.appending("etcd.pem") }
     /// systemd deletes this directory whenever etcd stops.
     var etcdRuntime: FilePath { root.appending("run/patroni-etcd") }
     /// Settings that apply to a single start of etcd.
-    var etcdOnce: FilePath { etcdRuntime.appending("once.conf") }
+    var etcdOneTimeSettings: FilePath { etcdRuntime.appending("once.conf") }
 
     var state: FilePath { root.appending("var/lib/patroni") }
     var record: FilePath { state.appending("machine.json") }
-    var authorityKey: FilePath { state.appending("ca.key") }
+    var caKey: FilePath { state.appending("ca.key") }
     var tokens: FilePath { state.appending("tokens.json") }
     var etcdData: FilePath { state.appending("etcd") }
     var snapshots: FilePath { state.appending("snapshots") }

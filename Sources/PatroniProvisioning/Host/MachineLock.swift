@@ -5,7 +5,7 @@ import PatroniPlatform
 import SystemPackage
 
 /// An exclusive file lock that is held until it is released or the process exits.
-final class MachineLock: Sendable {
+final class NodeLock: Sendable {
     private let descriptor: Int32
 
     /// Acquires the lock. Returns nil if another process holds it or the file cannot be opened.
@@ -25,21 +25,21 @@ final class MachineLock: Sendable {
 
     /// Acquires the node's lock, and waits for the subprocesses of a killed command. They outlive the command, so each
     /// holds a second, shared lock.
-    static func take(_ layout: Layout) async throws(MachineFailure) -> (lock: MachineLock, tools: Tools) {
-        let lock = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            guard let lock = MachineLock(layout.lock) else {
-                throw MachineFailure(
+    static func acquire(_ layout: NodeLayout) async throws(NodeError) -> (lock: NodeLock, tools: ToolRunner) {
+        let lock = try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            guard let lock = NodeLock(layout.lock) else {
+                throw NodeError(
                     "another patroni command, or patroni-care, is at work here: repeat this one after it")
             }
             return lock
         }
-        try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
-            guard MachineLock(layout.toolsLock) != nil else {
-                throw MachineFailure(
+        try await retrying(within: .seconds(120)) { () throws(NodeError) in
+            guard NodeLock(layout.toolsLock) != nil else {
+                throw NodeError(
                     "a program of an interrupted command still runs (lslocks shows it): repeat this one after it")
             }
         }
         try OwnedFile.remove(layout.scratch)
-        return (lock, Tools(prefix: ["flock", "--shared", layout.toolsLock.string]))
+        return (lock, ToolRunner(prefix: ["flock", "--shared", layout.toolsLock.string]))
     }
 }

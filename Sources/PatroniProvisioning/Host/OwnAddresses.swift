@@ -6,41 +6,41 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct OwnAddresses: Sendable {
+struct LocalAddresses: Sendable {
     /// The host's addresses, excluding loopback and link-local addresses.
     var all: [(interface: String, address: String)]
     /// The interface of the default route.
-    var outward: String?
+    var defaultInterface: String?
 
-    static var here: OwnAddresses {
+    static var current: LocalAddresses {
         let routes = (try? FileReading.text("/proc/net/route")) ?? ""
         let rows = routes.split(separator: "\n").map { $0.split(separator: "\t") }
         let outward = rows.first { $0.count > 1 && $0[1] == "00000000" }?.first
-        return OwnAddresses(all: interfaces(), outward: outward.map(String.init))
+        return LocalAddresses(all: interfaces(), defaultInterface: outward.map(String.init))
     }
 
     /// Chooses the node's address. `given` is the operator's choice. `seen` is the source address that the join service
     /// observed.
-    func choose(given: String?, seen: String? = nil) throws(MachineFailure) -> String {
+    func choose(given: String?, seen: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
-        let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.listed("and"))"
+        let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"
         if let given {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(given) }) else {
-                throw MachineFailure("--address \(given) is no IP address of this machine that others reach: \(choice)")
+                throw NodeError("--address \(given) is no IP address of this machine that others reach: \(choice)")
             }
             return own
         }
         if let seen {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seen) }) else {
-                throw MachineFailure("the cluster sees this machine as \(seen), but \(choice): name one with --address")
+                throw NodeError("the cluster sees this machine as \(seen), but \(choice): name one with --address")
             }
             return own
         }
-        let older = all.filter { !$0.address.contains(":") }
-        let preferred = older.isEmpty ? all : older
-        let candidates = preferred.count > 1 ? preferred.filter { $0.interface == outward } : preferred
+        let ipv4 = all.filter { !$0.address.contains(":") }
+        let preferred = ipv4.isEmpty ? all : ipv4
+        let candidates = preferred.count > 1 ? preferred.filter { $0.interface == defaultInterface } : preferred
         guard candidates.count == 1, let only = candidates.first else {
-            throw MachineFailure("say with --address where the other machines reach this one: \(choice)")
+            throw NodeError("say with --address where the other machines reach this one: \(choice)")
         }
         return only.address
     }

@@ -14,15 +14,15 @@ enum OwnedFile {
 
     /// Writes a file atomically. The temporary name is fixed, so a repeated command removes the file that a killed one
     /// left behind.
-    static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(MachineFailure) {
+    static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(NodeError) {
         let (mode, group) = try permissions(for: readers)
-        try MachineFailure.catching {
+        try NodeError.catching {
             try AtomicFile.write(path, text, mode: mode & 0o666, policy: .restartable(group: group))
         }
     }
 
-    static func folder(_ path: FilePath, for readers: Readers) throws(MachineFailure) {
-        try MachineFailure.catching { try FileTree.create(path, mode: 0o755) }
+    static func createDirectory(_ path: FilePath, for readers: Readers) throws(NodeError) {
+        try NodeError.catching { try FileTree.create(path, mode: 0o755) }
         let descriptor = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open", path) }
         defer { close(descriptor) }
@@ -32,29 +32,29 @@ enum OwnedFile {
     }
 
     /// Creates a directory that `user` owns.
-    static func folder(_ path: FilePath, of user: String, mode: mode_t) throws(MachineFailure) {
-        try MachineFailure.catching { try FileTree.create(path, mode: 0o755) }
+    static func createDirectory(_ path: FilePath, of user: String, mode: mode_t) throws(NodeError) {
+        try NodeError.catching { try FileTree.create(path, mode: 0o755) }
         let account = try account(user)
         guard chmod(path.string, mode) == 0, lchown(path.string, account.user, account.group) == 0 else {
             throw failure("hand over", path)
         }
     }
 
-    static func read(_ path: FilePath) throws(MachineFailure) -> String {
-        try MachineFailure.catching { try FileReading.text(path) }
+    static func read(_ path: FilePath) throws(NodeError) -> String {
+        try NodeError.catching { try FileReading.text(path) }
     }
 
-    static func remove(_ paths: FilePath...) throws(MachineFailure) {
-        for path in paths { try MachineFailure.catching { try FileTree.remove(path) } }
+    static func remove(_ paths: FilePath...) throws(NodeError) {
+        for path in paths { try NodeError.catching { try FileTree.remove(path) } }
     }
 
     /// Returns whether a directory is empty or missing. A directory that cannot be listed counts as non-empty.
-    static func isEmpty(_ folder: FilePath) -> Bool {
-        !FileReading.exists(folder) || (try? FileReading.names(in: folder))?.isEmpty == true
+    static func isEmpty(_ directory: FilePath) -> Bool {
+        !FileReading.exists(directory) || (try? FileReading.names(in: directory))?.isEmpty == true
     }
 
     /// Returns the mode of a directory for these readers. A file gets the same mode without the execute bits.
-    private static func permissions(for readers: Readers) throws(MachineFailure) -> (mode: mode_t, group: gid_t?) {
+    private static func permissions(for readers: Readers) throws(NodeError) -> (mode: mode_t, group: gid_t?) {
         switch readers {
         case .owner: (0o700, nil)
         case .all: (0o755, nil)
@@ -62,14 +62,14 @@ enum OwnedFile {
         }
     }
 
-    private static func account(_ name: String) throws(MachineFailure) -> (user: uid_t, group: gid_t) {
+    private static func account(_ name: String) throws(NodeError) -> (user: uid_t, group: gid_t) {
         guard let entry = getpwnam(name)?.pointee else {
-            throw MachineFailure("this machine has no user \(name): its package makes one, install that again")
+            throw NodeError("this machine has no user \(name): its package makes one, install that again")
         }
         return (entry.pw_uid, entry.pw_gid)
     }
 
-    private static func failure(_ operation: String, _ path: FilePath) -> MachineFailure {
-        MachineFailure("\(FileError(operation, path, Errno.last))")
+    private static func failure(_ operation: String, _ path: FilePath) -> NodeError {
+        NodeError("\(FileError(operation, path, Errno.last))")
     }
 }

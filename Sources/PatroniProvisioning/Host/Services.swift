@@ -6,28 +6,28 @@ import SystemPackage
 struct Services: Sendable {
     static let agent = "patroni.service"
     static let etcd = "patroni-etcd.service"
-    static let care = "patroni-care.service"
-    static let door = "patroni-door.service"
+    static let maintenance = "patroni-care.service"
+    static let joinService = "patroni-door.service"
 
-    let tools: Tools
+    let tools: ToolRunner
 
     /// Throws unless systemd is running and the package has installed the units. `init` and `join` only enable them.
-    func requireUnits() async throws(MachineFailure) {
+    func requireUnits() async throws(NodeError) {
         guard FileReading.exists("/run/systemd/system") else {
-            throw MachineFailure("systemd does not run this machine: set the member up by hand (install.md)")
+            throw NodeError("systemd does not run this machine: set the member up by hand (install.md)")
         }
-        guard try await tools.succeeds(["systemctl", "cat", Self.agent, Self.etcd, Self.care, Self.door]) else {
-            throw MachineFailure("units of systemd are missing: install the package patroni-swift, which brings them")
+        guard try await tools.succeeds(["systemctl", "cat", Self.agent, Self.etcd, Self.maintenance, Self.joinService]) else {
+            throw NodeError("units of systemd are missing: install the package patroni-swift, which brings them")
         }
     }
 
     /// Enables and starts a unit without waiting for it. The caller waits for the result that it needs.
-    func switchOn(_ unit: String) async throws(MachineFailure) {
+    func enableAndStart(_ unit: String) async throws(NodeError) {
         try await enable(unit)
         try await tools.run(["systemctl", "start", "--no-block", unit])
     }
 
-    func enable(_ unit: String) async throws(MachineFailure) {
+    func enable(_ unit: String) async throws(NodeError) {
         try await tools.run(["systemctl", "enable", unit])
         // systemd does not sync its symbolic links, and a voter that does not start after a power failure can cost etcd
         // its quorum.
@@ -36,31 +36,31 @@ struct Services: Sendable {
         _ = try await tools.succeeds(["systemctl", "reset-failed", unit])
     }
 
-    func switchOff(_ unit: String) async throws(MachineFailure) {
+    func disableAndStop(_ unit: String) async throws(NodeError) {
         try await tools.run(["systemctl", "disable", unit])
         try await stop(unit)
     }
 
-    func stop(_ unit: String) async throws(MachineFailure) {
+    func stop(_ unit: String) async throws(NodeError) {
         try await tools.run(["systemctl", "stop", unit], within: .seconds(900))
     }
 
     /// Restarts a unit and waits until it reports that it is ready.
-    func restart(_ unit: String) async throws(MachineFailure) {
+    func restart(_ unit: String) async throws(NodeError) {
         guard try await tools.succeeds(["systemctl", "restart", unit]) else {
-            throw MachineFailure("\(unit) does not start: journalctl -u \(unit) tells why")
+            throw NodeError("\(unit) does not start: journalctl -u \(unit) tells why")
         }
     }
 
-    func reloadIfRunning(_ unit: String) async throws(MachineFailure) {
+    func reloadIfRunning(_ unit: String) async throws(NodeError) {
         if try await isRunning(unit) { try await tools.run(["systemctl", "reload", unit]) }
     }
 
-    func isRunning(_ unit: String) async throws(MachineFailure) -> Bool {
+    func isRunning(_ unit: String) async throws(NodeError) -> Bool {
         try await tools.succeeds(["systemctl", "is-active", "--quiet", unit])
     }
 
-    func mainProcess(of unit: String) async throws(MachineFailure) -> Int32? {
+    func mainProcess(of unit: String) async throws(NodeError) -> Int32? {
         let text = try await tools.run(["systemctl", "show", "--property=MainPID", "--value", unit])
         return Int32(text.filter(\.isNumber)).flatMap { $0 > 0 ? $0 : nil }
     }

@@ -33,10 +33,10 @@ struct AdoptedSettings: Sendable {
     let facts: JSON
 
     /// Throws if `settings` would lose anything. Returns the deliberate changes, for the plan that the operator confirms.
-    func verify(against settings: JSONObject) throws(MachineFailure) -> [String] {
-        let errors = facts["errors"].words
+    func verify(against settings: JSONObject) throws(NodeError) -> [String] {
+        let errors = facts["errors"].stringArray
         guard errors.isEmpty else {
-            throw MachineFailure(
+            throw NodeError(
                 "cannot adopt the server: its configuration files have entries that are not in effect\n"
                     + errors.map { "  \($0)\n" }.joined()
                     + "HINT: Correct these entries, or restart PostgreSQL to apply them.")
@@ -48,7 +48,7 @@ struct AdoptedSettings: Sendable {
         let old = Parameters(facts["values"]?.object ?? [:])
         // The agent starts a stopped server as a standby, which cannot replay WAL of that level.
         guard old["wal_level"] != "minimal" else {
-            throw MachineFailure(
+            throw NodeError(
                 "cannot adopt the server: wal_level is \"minimal\"\nHINT: Set it to \"replica\", and restart PostgreSQL."
             )
         }
@@ -64,7 +64,7 @@ struct AdoptedSettings: Sendable {
                 if name == "wal_keep_size", value == "0" { continue }
                 changes.append("raise \(name) (now \(value)) to the value that replication requires")
             } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {
-                throw MachineFailure(
+                throw NodeError(
                     "cannot adopt the server: parameter \"\(name)\" cannot be carried over\n"
                         + "HINT: Remove it from the server's configuration, reload PostgreSQL, and set it again after "
                         + "the adoption.")
@@ -73,10 +73,10 @@ struct AdoptedSettings: Sendable {
         return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate of the cluster's CA"])
     }
 
-    private func replaceSynchronousStandbys(_ value: String, isManaged: Bool) throws(MachineFailure) -> [String] {
+    private func replaceSynchronousStandbys(_ value: String, isManaged: Bool) throws(NodeError) -> [String] {
         if value.isEmpty { return [] }
         guard isManaged else {
-            throw MachineFailure(
+            throw NodeError(
                 "cannot adopt the server: synchronous_standby_names is set, and commits would become asynchronous\n"
                     + "HINT: Use --synchronous to let the cluster choose synchronous standbys among its members, or "
                     + "clear the parameter first.")
@@ -86,13 +86,13 @@ struct AdoptedSettings: Sendable {
 
     /// Rejects relative file references in authentication rules. The agent writes the rules to the data directory,
     /// where they would refer to different files.
-    private func verifyReferences(in settings: JSONObject) throws(MachineFailure) {
+    private func verifyReferences(in settings: JSONObject) throws(NodeError) {
         let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
         for key in ["pg_hba", "pg_ident"] {
             let file = FilePath(facts[key]?.string ?? "")
             guard file.removingLastComponent() != data else { continue }
-            for line in (settings["postgresql"]?[key]).words where Self.hasRelativeReference(line) {
-                throw MachineFailure(
+            for line in (settings["postgresql"]?[key]).stringArray where Self.hasRelativeReference(line) {
+                throw NodeError(
                     "cannot adopt the server: \"\(file)\" refers to another file by a relative path: \(line)\n"
                         + "HINT: Replace the reference with the contents of that file, and reload PostgreSQL.")
             }

@@ -21,33 +21,33 @@ struct Adoption: Sendable {
         (self.draft, self.slots, self.settings) = (draft, slots, settings)
     }
 
-    init(_ sql: LocalSQL) async throws(MachineFailure) {
+    init(_ sql: LocalSQL) async throws(NodeError) {
         let roles = "'\(Self.superuser)', '\(Self.replicator)'"
         let facts: String
-        do throws(MachineFailure) {
+        do throws(NodeError) {
             facts = try await sql.run(
                 "SELECT pg_catalog.pg_is_in_recovery(), count(*) FROM pg_catalog.pg_roles WHERE rolname IN (\(roles));")
         } catch {
-            throw MachineFailure(
+            throw NodeError(
                 "--adopt needs a running server that lets the user postgres in through its socket (--port says which "
                     + "one): \(error)")
         }
-        if facts.hasPrefix("t") { throw MachineFailure("this server is a standby: adopt its primary") }
+        if facts.hasPrefix("t") { throw NodeError("this server is a standby: adopt its primary") }
         guard facts == "f|0" else {
-            throw MachineFailure("the agent needs the role names \(roles), and this server uses one: rename or drop it")
+            throw NodeError("the agent needs the role names \(roles), and this server uses one: rename or drop it")
         }
-        let program = FileReading.link("/proc/self/exe") ?? "patroni"
-        let text = try await sql.host.asPostgres.run([program.string, "--generate-config", "--dsn", sql.login()])
+        let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
+        let text = try await sql.host.asPostgres.run([program.string, "--generate-config", "--dsn", sql.connectionString()])
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
-        draft = try MachineFailure.catching { try YAML.parse(text) }
+        draft = try NodeError.catching { try YAML.parse(text) }
         // Captured output is limited in size. This section comes last, so its absence means that the output was
         // truncated.
         guard draft["tags"] != nil else {
-            throw MachineFailure("cannot adopt the server: its configuration is too large")
+            throw NodeError("cannot adopt the server: its configuration is too large")
         }
         let explicit = try await sql.run(AdoptedSettings.query)
-        settings = AdoptedSettings(facts: try MachineFailure.catching { try JSON.parse(explicit) })
+        settings = AdoptedSettings(facts: try NodeError.catching { try JSON.parse(explicit) })
     }
 
     /// The files in the data directory that the new configuration supersedes, with their contents. If they were kept,
@@ -62,14 +62,14 @@ struct Adoption: Sendable {
 
     /// Returns whether any relation has an init fork, which means that it is unlogged. The agent starts the server as a
     /// replica and promotes it, which resets unlogged relations.
-    func hasUnloggedRelations(_ tools: Tools) async throws(MachineFailure) -> Bool {
+    func hasUnloggedRelations(_ tools: ToolRunner) async throws(NodeError) -> Bool {
         let directories = ["base", "pg_tblspc"].map { dataDirectory.appending($0).string }
         let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
         return try await !tools.run(["find", "-L"] + directories + search).isEmpty
     }
 
     var dataDirectory: FilePath { FilePath(draft["postgresql"]?["data_dir"]?.string ?? "") }
-    var programs: FilePath { FilePath(draft["postgresql"]?["bin_dir"]?.string ?? "") }
+    var binDirectory: FilePath { FilePath(draft["postgresql"]?["bin_dir"]?.string ?? "") }
 
     /// Replaces the parameters and authentication rules of a new cluster with those of the adopted server.
     func apply(to tree: inout JSONObject) {
@@ -79,7 +79,7 @@ struct Adoption: Sendable {
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
         // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
-        for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) && !name.contains(".") {
+        for (name, value) in shared.pairs where MemberSettings.isNodeSpecific(name) && !name.contains(".") {
             shared[name] = .none
             // Only Debian's service creates and uses these paths.
             if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
@@ -97,7 +97,7 @@ struct Adoption: Sendable {
                     "superuser": ["username": .string(Self.superuser)],
                     "replication": ["username": .string(Self.replicator)],
                 ],
-                "pg_hba": JSON(words: rules + (draft["postgresql"]?["pg_hba"]).words),
+                "pg_hba": JSON(strings: rules + (draft["postgresql"]?["pg_hba"]).stringArray),
                 "pg_ident": draft["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
             ],
         ])

@@ -12,7 +12,7 @@ struct DebianRegistry: Sendable {
     /// Unregisters `dataDirectory`, so that Debian's tools cannot start, upgrade or drop it. Returns the clusters that
     /// were registered.
     @discardableResult
-    func unregister(_ dataDirectory: FilePath) async throws(MachineFailure) -> [DebianCluster] {
+    func unregister(_ dataDirectory: FilePath) async throws(NodeError) -> [DebianCluster] {
         let clusters = await clusters(owning: dataDirectory)
         if clusters.isEmpty { return [] }
         // Reinstalling the package would otherwise create a cluster "main" on the existing data directory.
@@ -23,7 +23,7 @@ struct DebianRegistry: Sendable {
         for cluster in clusters {
             let file = cluster.configurationFile
             try await Self.setAside(file, host.tools)
-            host.say(
+            host.printLine(
                 "unregistered Debian's cluster \(cluster.version)/\(cluster.name): \"\(file)\" now has the suffix "
                     + Self.suffix)
         }
@@ -37,14 +37,14 @@ struct DebianRegistry: Sendable {
     static let suffix = ".adopted"
 
     /// Renames a configuration file that is no longer used, without overwriting an earlier one.
-    static func setAside(_ file: FilePath, _ tools: Tools) async throws(MachineFailure) {
+    static func setAside(_ file: FilePath, _ tools: ToolRunner) async throws(NodeError) {
         try await tools.run(["mv", "--backup=numbered", "-T", "--", file.string, file.string + suffix])
-        try MachineFailure.catching { try DurableFile.syncDirectory(file.parent) }
+        try NodeError.catching { try DurableFile.syncDirectory(file.parent) }
     }
 
-    private func write(_ name: String, _ text: String, comment: String) throws(MachineFailure) {
+    private func write(_ name: String, _ text: String, comment: String) throws(NodeError) {
         let path = etc.appending(name)
-        try MachineFailure.catching { try FileTree.create(path.removingLastComponent(), mode: 0o755) }
+        try NodeError.catching { try FileTree.create(path.removingLastComponent(), mode: 0o755) }
         try OwnedFile.write(path, "\(comment) patroni manages PostgreSQL on this node.\n" + text, for: .all)
     }
 }

@@ -6,78 +6,78 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct Departure {
+struct LeaveProcedure {
     let host: Host
-    var machine: MachineRecord
-    private var layout: Layout { host.layout }
+    var node: NodeRecord
+    private var layout: NodeLayout { host.layout }
 
     /// Whether the node has an agent configuration. A witness has none, and neither does a node early in its setup.
-    private var hasAgent: Bool { FileReading.exists(layout.memberFile) }
+    private var hasAgent: Bool { FileReading.exists(layout.configurationFile) }
     /// Whether other etcd members might list this node. A join that has no certificates yet cannot have changed etcd,
     /// and an unfinished init is the only member of its etcd.
     private var mayBeInEtcd: Bool {
-        machine.runsEtcd && machine.plan?.next != .certificates && !(machine.role == .founder && !hasAgent)
+        node.runsEtcd && node.plan?.nextStep != .certificates && !(node.role == .founder && !hasAgent)
     }
 
     /// Throws if the remaining nodes could not continue without this one. Nothing is changed.
-    func check() async throws(MachineFailure) {
-        guard machine.stage != .leaving else { return }
+    func check() async throws(NodeError) {
+        guard node.stage != .leaving else { return }
         if mayBeInEtcd {
-            let survey = try await EtcdAdmin(host, machine).survey()
-            guard let own = survey.member(at: machine.address) else { return }
-            if let obstacle = survey.obstacle(toRemoving: own) { throw MachineFailure(obstacle) }
+            let etcdStatus = try await EtcdAdmin(host, node).clusterStatus()
+            guard let own = etcdStatus.member(at: node.address) else { return }
+            if let obstacle = etcdStatus.blocker(toRemoving: own) { throw NodeError(obstacle) }
         }
         guard hasAgent else { return }
         let cluster = try await LocalMember(host).cluster()
-        let others = cluster.members.filter { $0.name.text != machine.name && $0.isRunning }
+        let others = cluster.members.filter { $0.name.text != node.name && $0.isRunning }
         guard others.isEmpty else { return }
-        throw MachineFailure(
-            "no other database server of \(machine.scope) runs. Let one join or come back first; patroni leave --force "
+        throw NodeError(
+            "no other database server of \(node.scope) runs. Let one join or come back first; patroni leave --force "
                 + "leaves all the same, and keeps PostgreSQL's data")
     }
 
     /// Leaves the cluster. If `alone` is true, there is no switchover and the node is not removed from etcd's
     /// membership.
-    mutating func run(alone: Bool) async throws(MachineFailure) {
-        if !alone { try await handOver() }
-        try await host.services.switchOff(Services.care)
-        try await host.services.switchOff(Services.door)
-        try await host.services.switchOff(Services.agent)
-        if !alone, machine.stage != .leaving, mayBeInEtcd {
-            let rest = try await EtcdAdmin(host, machine).remove(machine.address)
-            if let advice = EtcdSurvey.advice(voters: rest.voters.count) { host.say(advice) }
+    mutating func run(alone: Bool) async throws(NodeError) {
+        if !alone { try await switchOverIfLeader() }
+        try await host.services.disableAndStop(Services.maintenance)
+        try await host.services.disableAndStop(Services.joinService)
+        try await host.services.disableAndStop(Services.agent)
+        if !alone, node.stage != .leaving, mayBeInEtcd {
+            let rest = try await EtcdAdmin(host, node).remove(node.address)
+            if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
             .flatMap { OwnedFile.isEmpty(FilePath($0)) ? nil : $0 }
-        if let unfinished = machine.plan?.postgres("data_dir"), machine.role == .founder, machine.plan?.adopts == false
+        if let unfinished = node.plan?.postgresSetting("data_dir"), node.role == .founder, node.plan?.adopts == false
         {
             try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])
         }
-        machine.stage = .leaving
-        try machine.write(layout)
-        try await host.services.switchOff(Services.etcd)
+        node.stage = .leaving
+        try node.write(layout)
+        try await host.services.disableAndStop(Services.etcd)
         if alone, FileReading.exists(layout.etcdData.appending("member/snap/db")) {
-            try await EtcdSnapshots(host: host).copyOwn(before: "leave")
+            try await EtcdSnapshots(host: host).copyLocalDatabase(before: "leave")
         }
         if hasAgent {
-            try MachineFailure.catching {
-                try DurableFile.move(layout.memberFile, to: layout.memberFile.appendingSuffix(".left"))
+            try NodeError.catching {
+                try DurableFile.move(layout.configurationFile, to: layout.configurationFile.appendingSuffix(".left"))
             }
         }
         try OwnedFile.remove(
-            layout.etcdData, layout.etcdConfiguration, layout.storeFile, layout.certificates, layout.authorityKey,
-            layout.tokens, FilePath(EtcdReport.path(scope: machine.scope)),
-            FilePath(EtcdReport.metricsPath(scope: machine.scope)),
-            NodeMembership(host: host, machine: machine).path, layout.record)
-        host.say(
-            "\(machine.name) has left \(machine.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
+            layout.etcdData, layout.etcdConfiguration, layout.endpointsFile, layout.certificates, layout.caKey,
+            layout.tokens, FilePath(EtcdReport.path(scope: node.scope)),
+            FilePath(EtcdReport.metricsPath(scope: node.scope)),
+            NodeMembership(host: host, node: node).path, layout.record)
+        host.printLine(
+            "\(node.name) has left \(node.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
     }
 
-    private func handOver() async throws(MachineFailure) {
+    private func switchOverIfLeader() async throws(NodeError) {
         guard hasAgent, try await host.services.isRunning(Services.agent) else { return }
         let member = try LocalMember(host)
-        guard let leader = try await member.cluster().leaderMember, leader.name.text == machine.name else { return }
+        guard let leader = try await member.cluster().leaderMember, leader.name.text == node.name else { return }
         try await member.switchOver(from: leader)
-        host.say("another member leads now")
+        host.printLine("another member leads now")
     }
 }

@@ -5,18 +5,18 @@ import PatroniSupport
 import SystemPackage
 
 /// Prepares a complete data directory, which the agent then takes over like any existing one.
-struct FirstDatabase: Sendable {
+struct InitialDatabase: Sendable {
     let host: Host
     let plan: SetupPlan
 
-    private var data: FilePath { FilePath(plan.postgres("data_dir")) }
+    private var data: FilePath { FilePath(plan.postgresSetting("data_dir")) }
 
     /// Runs initdb in a sibling directory and renames it, so that an interruption cannot leave a partial data
     /// directory.
-    func create() async throws(MachineFailure) {
+    func create() async throws(NodeError) {
         guard OwnedFile.isEmpty(data) else { return }
         let (new, programs, postgres) = (
-            data.appendingSuffix(".unfinished"), FilePath(plan.postgres("bin_dir")), host.asPostgres
+            data.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")), host.asPostgres
         )
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
             option.string.map { ["--\($0)"] }
@@ -33,28 +33,28 @@ struct FirstDatabase: Sendable {
             [
                 programs.appending("postgres").string, "--single", "-D", new.string, "-c", "exit_on_error=on",
                 "postgres",
-            ], input: roles)
+            ], input: roleStatements)
         try await postgres.run(["mv", "-T", "--", new.string, data.string])
-        try MachineFailure.catching { try DurableFile.syncDirectory(data.parent) }
+        try NodeError.catching { try DurableFile.syncDirectory(data.parent) }
     }
 
     /// Adds the agent's roles to an adopted server while it is still running under its old service.
-    func addRoles() async throws(MachineFailure) {
-        _ = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            try await LocalSQL(host: host, port: plan.port).run(roles)
+    func addRoles() async throws(NodeError) {
+        _ = try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            try await LocalSQL(host: host, port: plan.port).run(roleStatements)
         }
     }
 
     /// Moves aside the files that the member's configuration supersedes. A file that was modified since the plan was
     /// made remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
-    func addMissingFiles() async throws(MachineFailure) {
+    func addMissingFiles() async throws(NodeError) {
         for (name, planned) in plan.supersededFiles where !planned.isEmpty {
             let file = data.appending(name)
             guard let text = try? FileReading.text(file), !text.isEmpty else { continue }
             if text == planned {
                 try await DebianRegistry.setAside(file, host.asPostgres)
             } else {
-                host.say("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
+                host.printLine("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
@@ -63,16 +63,16 @@ struct FirstDatabase: Sendable {
 
     /// The SQL that creates the roles, with one statement per line for single-user mode. The names and passwords are
     /// generated and contain no quotes.
-    private var roles: String {
+    private var roleStatements: String {
         let quiet = [
             "log_statement TO none", "log_min_duration_statement TO -1", "log_min_error_statement TO panic",
             "password_encryption TO 'scram-sha-256'", "synchronous_commit TO local",
         ]
         let statements = ["superuser", "replication"].flatMap { kind in
-            let name = plan.postgres("authentication", kind, "username")
+            let name = plan.postgresSetting("authentication", kind, "username")
             return [
                 "DO $$BEGIN IF pg_catalog.to_regrole('\(name)') IS NULL THEN CREATE ROLE \(name); END IF; END$$",
-                "ALTER ROLE \(name) LOGIN \(kind) PASSWORD '\(plan.postgres("authentication", kind, "password"))'",
+                "ALTER ROLE \(name) LOGIN \(kind) PASSWORD '\(plan.postgresSetting("authentication", kind, "password"))'",
             ]
         }
         return (quiet.map { "SET \($0)" } + statements).map { $0 + ";\n" }.joined()

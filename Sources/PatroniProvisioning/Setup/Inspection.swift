@@ -6,130 +6,130 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct Inspection: Sendable {
+struct SetupPreflight: Sendable {
     let host: Host
-    private var layout: Layout { host.layout }
+    private var layout: NodeLayout { host.layout }
 
     /// Checks that the binaries are installed, no earlier configuration exists and the ports are free. Adds the
     /// services that must be stopped to the plan.
-    func check(_ machine: MachineRecord, _ plan: inout SetupPlan) async throws(MachineFailure) {
+    func check(_ node: NodeRecord, _ plan: inout SetupPlan) async throws(NodeError) {
         try await checkEarlierMember()
-        var ports = machine.role == .witness ? [] : [layout.ports.restAPI, layout.ports.door]
-        if machine.runsEtcd {
+        var ports = node.role == .witness ? [] : [layout.ports.restAPI, layout.ports.joinService]
+        if node.runsEtcd {
             // patroni-etcd.service requires this path and this user.
             try Self.require(["/usr/bin/etcd", "etcdctl"], from: .etcd)
-            guard SystemUser.named(layout.etcd) != nil else {
-                throw MachineFailure("user \"\(layout.etcd)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
+            guard SystemUser.named(layout.etcdUser) != nil else {
+                throw NodeError("user \"\(layout.etcdUser)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
             }
             guard OwnedFile.isEmpty(layout.etcdData) else {
-                throw MachineFailure("\(layout.etcdData) holds data of an earlier etcd: move that folder away first")
+                throw NodeError("\(layout.etcdData) holds data of an earlier etcd: move that folder away first")
             }
-            plan.endsIdleEtcd = try await hasIdleEtcd()
-            if !plan.endsIdleEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
+            plan.stopsIdleEtcd = try await hasIdleEtcd()
+            if !plan.stopsIdleEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
         }
-        for port in ports where await Self.isTaken(port, at: machine.address) {
-            let advice = [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && machine.role == .founder
-            throw MachineFailure(
+        for port in ports where await Self.isListening(port, at: node.address) {
+            let advice = [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .founder
+            throw NodeError(
                 "another program listens on port \(port) (ss -ltnp shows it): stop it"
                     + (advice ? ", or use that etcd with --etcd" : ""))
         }
-        guard machine.role != .witness, !plan.adopts else { return }
-        try await checkDataDirectory(FilePath(plan.postgres("data_dir")))
-        plan.resident = try await resident(on: plan.port, machine)
+        guard node.role != .witness, !plan.adopts else { return }
+        try await checkDataDirectory(FilePath(plan.postgresSetting("data_dir")))
+        plan.existingServer = try await resident(on: plan.port, node)
     }
 
     /// Throws unless `package` or a replacement provides all of `programs`, which are names in `PATH` or absolute paths.
-    static func require(_ programs: [String], from package: Distribution.Package) throws(MachineFailure) {
-        guard let missing = programs.first(where: { Machine.findProgram($0) == nil }) else { return }
-        throw MachineFailure("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
+    static func require(_ programs: [String], from package: Distribution.Package) throws(NodeError) {
+        guard let missing = programs.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
+        throw NodeError("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
 
     /// Returns the directory of the PostgreSQL binaries of the given major version, or of the newest if `version` is
     /// nil.
-    func programs(version: Int?, given: String?, hint: FilePath? = nil) async throws(MachineFailure) -> FilePath {
+    func findBinDirectory(version: Int?, given: String?, hint: FilePath? = nil) async throws(NodeError) -> FilePath {
         let usual = version.map { [FilePath("/usr/lib/postgresql/\($0)/bin"), FilePath("/usr/pgsql-\($0)/bin")] } ?? []
-        let inPath = Machine.findProgram("initdb")?.parent
-        let newest = ServerPrograms.installedFolder().flatMap { $0.isEmpty ? inPath : $0 }
-        for folder in given.map({ [FilePath($0)] }) ?? usual + [hint, newest].compactMap(\.self) {
-            var programs = PostgresPrograms(binDirectory: folder)
+        let inPath = SystemInfo.findExecutable("initdb")?.parent
+        let newest = BinDirectoryLocator.installedDirectory().flatMap { $0.isEmpty ? inPath : $0 }
+        for directory in given.map({ [FilePath($0)] }) ?? usual + [hint, newest].compactMap(\.self) {
+            var programs = PostgresPrograms(binDirectory: directory)
             programs.prefix = host.asPostgres.prefix
-            guard FileReading.exists(folder.appending("initdb")),
+            guard FileReading.exists(directory.appending("initdb")),
                 let found = await programs.majorVersion(by: host.time.now + .seconds(10)), found == version ?? found
             else { continue }
-            if let obstacle = OldestVersion.obstacle(found) { throw MachineFailure(obstacle) }
-            return folder
+            if let obstacle = OldestVersion.unsupportedReason(found) { throw NodeError(obstacle) }
+            return directory
         }
-        throw MachineFailure(
+        throw NodeError(
             "could not find the programs of PostgreSQL\(version.map { " \($0), which the cluster runs" } ?? "")"
                 + "\(given.map { " in \"\($0)\"" } ?? "")\n\(Distribution().hint(toInstall: .postgres(version: version))) "
                 + "Alternatively, specify their directory with --bin-dir.")
     }
 
-    private func checkEarlierMember() async throws(MachineFailure) {
+    private func checkEarlierMember() async throws(NodeError) {
         let names = (try? FileReading.names(in: layout.configuration)) ?? []
         if let file = names.first(where: { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }) {
-            throw MachineFailure(
+            throw NodeError(
                 "\(layout.configuration)/\(file) configures a member already: if it is not in use, move it away first")
         }
         guard OwnedFile.isEmpty(layout.certificates) else {
-            throw MachineFailure("\(layout.certificates) holds files: if they are not in use, move them away first")
+            throw NodeError("\(layout.certificates) holds files: if they are not in use, move them away first")
         }
         if try await host.services.isRunning(Services.agent) {
-            throw MachineFailure("the service patroni runs on this machine: it is a member of a cluster already")
+            throw NodeError("the service patroni runs on this machine: it is a member of a cluster already")
         }
     }
 
-    private func checkDataDirectory(_ data: FilePath) async throws(MachineFailure) {
-        for folder in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmpty(folder) {
-            throw MachineFailure(
-                "\(folder) is not empty, and stays as it is: name another folder with --data-dir, or move it away")
+    private func checkDataDirectory(_ data: FilePath) async throws(NodeError) {
+        for directory in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmpty(directory) {
+            throw NodeError(
+                "\(directory) is not empty, and stays as it is: name another folder with --data-dir, or move it away")
         }
         let parent = data.parent
-        if FileStamp.areOnOneDisk(data, parent) == false || FileReading.link(data) != nil {
-            throw MachineFailure("\(data) is a mount point or a link: name a folder below it with --data-dir")
+        if FileStamp.areOnSameFileSystem(data, parent) == false || FileReading.linkTarget(data) != nil {
+            throw NodeError("\(data) is a mount point or a link: name a folder below it with --data-dir")
         }
         // The agent writes its flight record next to the data directory.
         if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent.string]) {
-            throw MachineFailure(
+            throw NodeError(
                 "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "
                     + "with --data-dir")
         }
     }
 
-    private func resident(on port: Int, _ machine: MachineRecord) async throws(MachineFailure) -> ResidentServer? {
-        let server = try await ResidentServer.debian(on: port, host)
+    private func resident(on port: Int, _ node: NodeRecord) async throws(NodeError) -> ExistingServer? {
+        let server = try await ExistingServer.debian(on: port, host)
         let advice =
-            machine.role == .founder
+            node.role == .founder
             ? "--adopt makes it the cluster's first member, --port leaves it running beside the cluster"
             : "stop it, or choose another --port"
         if let server, server.isRunning {
             guard (try? await LocalSQL(host: host, port: port).isUnused()) == true else {
-                throw MachineFailure(
+                throw NodeError(
                     "the PostgreSQL server in \(server.dataDirectory) has port \(port), and is in use: \(advice)")
             }
             return server
         }
-        for address in ["127.0.0.1", machine.address] where await Self.isTaken(port, at: address) {
-            throw MachineFailure("another server listens on port \(port) (ss -ltnp shows it): \(advice)")
+        for address in ["127.0.0.1", node.address] where await Self.isListening(port, at: address) {
+            throw NodeError("another server listens on port \(port) (ss -ltnp shows it): \(advice)")
         }
         return server
     }
 
     /// Returns whether the etcd that Debian's package starts on the loopback address is running and unused, with no
     /// writes and no peers.
-    private func hasIdleEtcd() async throws(MachineFailure) -> Bool {
+    private func hasIdleEtcd() async throws(NodeError) -> Bool {
         guard try await host.services.isRunning("etcd.service"), let http = try? HTTPTransport(time: host.time) else {
             return false
         }
-        func ask(_ path: String) async -> JSON? {
+        func query(_ path: String) async -> JSON? {
             let request = HTTPRequest(.post, "http://127.0.0.1:2379/v3/\(path)", body: Array("{}".utf8))
             return try? await http.send(request, by: host.time.now + .seconds(3)).json
         }
-        guard await ask("maintenance/status")?["header"]?["revision"] == "1" else { return false }
-        return await ask("cluster/member/list")?["members"]?.array?.count == 1
+        guard await query("maintenance/status")?["header"]?["revision"] == "1" else { return false }
+        return await query("cluster/member/list")?["members"]?.array?.count == 1
     }
 
-    static func isTaken(_ port: Int, at address: String) async -> Bool {
-        await offPool { PortProbe.ask(address, port, patience: .seconds(2)) == .accepted }
+    static func isListening(_ port: Int, at address: String) async -> Bool {
+        await offPool { PortProbe.probe(address, port, timeout: .seconds(2)) == .accepted }
     }
 }

@@ -18,38 +18,38 @@ struct LocalMember: Sendable {
     private let time: any TimeSource
 
     /// Loads the current configuration files.
-    init(_ host: Host) throws(MachineFailure) {
+    init(_ host: Host) throws(NodeError) {
         let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
-        try self.init(try MachineFailure.catching { try loader.load().values }, time: host.time)
+        try self.init(try NodeError.catching { try loader.load().values }, time: host.time)
     }
 
-    init(_ settings: JSONObject, time: any TimeSource) throws(MachineFailure) {
-        let configuration = try MachineFailure.catching { try ControlConfiguration(local: settings) }
-        client = try MachineFailure.catching { try MemberClient(configuration.control, time: time) }
+    init(_ settings: JSONObject, time: any TimeSource) throws(NodeError) {
+        let configuration = try NodeError.catching { try ControlConfiguration(local: settings) }
+        client = try NodeError.catching { try MemberClient(configuration.control, time: time) }
         (self.settings, self.configuration, self.time) = (settings, configuration, time)
     }
 
-    func cluster() async throws(MachineFailure) -> Cluster {
+    func cluster() async throws(NodeError) -> Cluster {
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
-        let place = configuration.storeConfiguration(
+        let dcsSettings = configuration.dcsConfiguration(
             scope: configuration.scope ?? "", group: configuration.citus?.group)
-        do throws(StoreFailure) {
-            let store = try StoreFactory.make(configuration: place, isControl: true, time: time, logger: quiet)
-            let read = await Result.of { () async throws(StoreFailure) in
-                try await store.readCluster(by: time.now + .seconds(10))
+        do throws(DCSError) {
+            let dcs = try DCSFactory.make(configuration: dcsSettings, isControl: true, time: time, logger: quiet)
+            let read = await Result.of { () async throws(DCSError) in
+                try await dcs.readCluster(by: time.now + .seconds(10))
             }
-            await store.close()
+            await dcs.close()
             return try read.get()
-        } catch { throw MachineFailure("the store can't be read: \(error)") }
+        } catch { throw NodeError("the store can't be read: \(error)") }
     }
 
     /// Waits until this member accepts writes or is streaming, and returns a description of which. A base backup can
     /// take any length of time.
-    func waitUntilInService(say: (String) -> Void) async throws(MachineFailure) -> String {
-        guard let own = configuration.ownMember else { throw MachineFailure("the configuration names no member") }
+    func waitUntilInService(report: (String) -> Void) async throws(NodeError) -> String {
+        guard let own = configuration.ownMember else { throw NodeError("the configuration names no member") }
         var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)
-        var trouble = "its REST API does not answer"
+        var problem = "its REST API does not answer"
         while time.now < deadline, failures.count < 4 {
             let status = await page("patroni", of: own)
             if status?["replication_state"] == "streaming" { return "streams from the primary" }
@@ -60,33 +60,33 @@ struct LocalMember: Sendable {
             }
             if let state = status?["state"]?.string, let why = await page("why", of: own) {
                 if let at = why["last_failure"]?["at"] { failures.insert(at) }
-                trouble = why["last_failure"]?["why"]?.string ?? why["trouble"]?.string ?? "PostgreSQL is \(state)"
+                problem = why["last_failure"]?["why"]?.string ?? why["trouble"]?.string ?? "PostgreSQL is \(state)"
                 if [.creatingReplica, .starting].contains(MemberState(rawValue: state)) {
                     deadline = time.now + .seconds(120)
                 }
                 if MemberState(rawValue: state) == .creatingReplica, !isCopying {
                     isCopying = true
-                    say("copying the primary's data")
+                    report("copying the primary's data")
                 }
             }
             await time.sleep(until: time.now + .milliseconds(300))
         }
-        throw MachineFailure(
-            "this member neither leads nor streams: \(trouble). journalctl -u patroni tells more; mend that, and "
+        throw NodeError(
+            "this member neither leads nor streams: \(problem). journalctl -u patroni tells more; mend that, and "
                 + "repeat this command")
     }
 
     /// Requests a switchover and lets the cluster choose the candidate, as `patronictl switchover` does.
-    func switchOver(from leader: Member) async throws(MachineFailure) {
-        let answer: HTTPAnswer
+    func switchOver(from leader: Member) async throws(NodeError) {
+        let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             answer = try await client.send(
                 .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
                 by: time.now + .seconds(120)
             )
-        } catch { throw MachineFailure("this member leads, and its agent does not answer: \(error)") }
+        } catch { throw NodeError("this member leads, and its agent does not answer: \(error)") }
         guard answer.isSuccess else {
-            throw MachineFailure(
+            throw NodeError(
                 "this member leads, and can't hand over: \(answer.text.prefix(300)). patronictl ready tells what a "
                     + "successor lacks")
         }

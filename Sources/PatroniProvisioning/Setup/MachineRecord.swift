@@ -3,7 +3,7 @@
 import PatroniPlatform
 import PatroniSupport
 
-struct MachineRecord: Sendable, Equatable {
+struct NodeRecord: Sendable, Equatable {
     enum Role: String, Sendable {
         /// The node on which `patroni init` created the cluster.
         case founder
@@ -30,41 +30,41 @@ struct MachineRecord: Sendable, Equatable {
     var plan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
 
     /// Reads the record. Returns nil if neither `init` nor `join` has been started on this node.
-    static func read(_ layout: Layout) throws(MachineFailure) -> MachineRecord? {
+    static func read(_ layout: NodeLayout) throws(NodeError) -> NodeRecord? {
         guard FileReading.exists(layout.record) else { return nil }
         guard let json = try? JSON.parse(try OwnedFile.read(layout.record)), let scope = json["scope"]?.string,
             let name = json["name"]?.string, let address = json["address"]?.string,
             let role = json["role"]?.string.flatMap(Role.init), let runsEtcd = json["runs_etcd"]?.bool
-        else { throw MachineFailure("\(layout.record) can't be read: bring it back from a backup") }
+        else { throw NodeError("\(layout.record) can't be read: bring it back from a backup") }
         let stage: Stage =
             SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .member)
-        return MachineRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
+        return NodeRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
     }
 
-    static func require(_ layout: Layout) throws(MachineFailure) -> MachineRecord {
+    static func require(_ layout: NodeLayout) throws(NodeError) -> NodeRecord {
         guard let record = try read(layout) else {
-            throw MachineFailure("this machine belongs to no cluster that patroni init has made")
+            throw NodeError("this machine belongs to no cluster that patroni init has made")
         }
         return record
     }
 
-    func write(_ layout: Layout) throws(MachineFailure) {
+    func write(_ layout: NodeLayout) throws(NodeError) {
         var json: JSONObject = [
             "scope": .string(scope), "name": .string(name), "address": .string(address), "role": .string(role.rawValue),
             "runs_etcd": .bool(runsEtcd),
         ]
         if let plan { json["plan"] = plan.json }
         if stage == .leaving { json["leaving"] = true }
-        try OwnedFile.folder(layout.state, for: .all)
+        try OwnedFile.createDirectory(layout.state, for: .all)
         try OwnedFile.write(layout.record, json.text(.spaced) + "\n", for: .owner)
     }
 
     /// Validates a name. It appears in paths, certificates, slots and etcd settings, so only safe characters are
     /// allowed.
-    static func check(_ name: String, as what: String) throws(MachineFailure) {
+    static func check(_ name: String, as what: String) throws(NodeError) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         guard isPlain, name.count <= 63, let first = name.first, first.isLetter || first.isNumber else {
-            throw MachineFailure(
+            throw NodeError(
                 "\(what) \(JSON.string(name).text()) won't do: use up to 63 letters, digits, - _ and ., beginning with "
                     + "a letter or digit")
         }

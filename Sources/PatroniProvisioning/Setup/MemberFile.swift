@@ -3,7 +3,7 @@
 import PatroniConfiguration
 import PatroniSupport
 
-enum MemberFile {
+enum LocalConfigurationFile {
     static func text(_ tree: JSONObject) -> String {
         let order =
             ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.stores + ["bootstrap", "postgresql"]

@@ -6,14 +6,14 @@ import PatroniSupport
 import SystemPackage
 
 struct MemberSettings: Sendable {
-    let layout: Layout
+    let layout: NodeLayout
     let name: String
     let address: String
 
     /// The PostgreSQL settings that differ between nodes.
     struct Database: Sendable {
         var dataDirectory: FilePath
-        var programs: FilePath
+        var binDirectory: FilePath
         var port: Int
     }
 
@@ -23,7 +23,7 @@ struct MemberSettings: Sendable {
 
     /// Returns the configuration of the first member. The DCS section is that of an external DCS, or nil for the
     /// cluster's own etcd.
-    func first(scope: String, _ database: Database, _ passwords: Passwords, store: JSONObject?, locale: String)
+    func firstMember(scope: String, _ database: Database, _ passwords: Passwords, dcs: JSONObject?, locale: String)
         -> JSONObject
     {
         var tree: JSONObject = [
@@ -49,64 +49,64 @@ struct MemberSettings: Sendable {
                 ],
             ],
         ]
-        tree.apply(patch: store ?? ownEtcd([layout.clientURL(address)]))
-        tree.apply(patch: own(database))
+        tree.apply(patch: dcs ?? etcdSection([layout.clientURL(address)]))
+        tree.apply(patch: nodeSpecificSettings(database))
         return tree
     }
 
     /// Returns the configuration of a joining member, with the current credentials, authentication rules and DCS of the
     /// member that authorized the join.
-    func joining(_ invitation: Invitation, _ database: Database) -> JSONObject {
-        let theirs = invitation.settings
+    func joiningMember(_ bundle: JoinBundle, _ database: Database) -> JSONObject {
+        let peerSettings = bundle.settings
         var tree = JSONObject()
         let shared =
             ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.stores
             + ["authentication", "use_unix_socket", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
         for path in shared.map({ $0.split(separator: ".").map(String.init)[...] }) {
-            if let value = theirs.value(at: path) { tree.set(value, at: path) }
+            if let value = peerSettings.value(at: path) { tree.set(value, at: path) }
         }
-        for name in tree["postgresql"]?["parameters"]?.object?.keys ?? [] where Self.isOfOneMachine(name) {
+        for name in tree["postgresql"]?["parameters"]?.object?.keys ?? [] where Self.isNodeSpecific(name) {
             tree.set(.none, at: ["postgresql", "parameters", name])
         }
-        if invitation.etcdMembers.isEmpty {
-            for (path, name) in Self.storeFiles(in: theirs) {
+        if bundle.etcdMembers.isEmpty {
+            for (path, name) in Self.dcsCertificateFiles(in: peerSettings) {
                 tree.set(.string(layout.certificates.appending(name).string), at: path[...])
             }
         } else {
-            tree.apply(patch: ownEtcd(invitation.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
+            tree.apply(patch: etcdSection(bundle.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
         }
-        tree.apply(patch: own(database))
+        tree.apply(patch: nodeSpecificSettings(database))
         return tree
     }
 
     /// Returns whether a PostgreSQL parameter depends on files that other nodes do not have.
-    static func isOfOneMachine(_ parameter: String) -> Bool {
+    static func isNodeSpecific(_ parameter: String) -> Bool {
         parameter == "ssl" || parameter.hasSuffix("_file") || parameter.hasPrefix("ssl_passphrase")
             || ["ssl_crl_dir", "stats_temp_directory"].contains(parameter)
     }
 
     /// Returns the settings that refer to DCS certificate files, and the names of their copies on a joining node.
-    static func storeFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
-        stores.flatMap { store in
-            ["cacert", "cert", "key"].filter { tree[store]?[$0]?.string != nil }.map {
-                ([store, $0], "\(store)-\($0).pem")
+    static func dcsCertificateFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
+        stores.flatMap { dcs in
+            ["cacert", "cert", "key"].filter { tree[dcs]?[$0]?.string != nil }.map {
+                ([dcs, $0], "\(dcs)-\($0).pem")
             }
         }
     }
 
-    private func ownEtcd(_ urls: [String]) -> JSONObject {
+    private func etcdSection(_ urls: [String]) -> JSONObject {
         let hosts = Set(urls).sorted().map { String($0.trimmingPrefix("https://")) }
         let identity = JSON.string(layout.memberIdentity.string)
         return [
             "etcd3": [
-                "hosts": JSON(words: hosts), "protocol": "https", "cacert": .string(layout.authority.string),
+                "hosts": JSON(strings: hosts), "protocol": "https", "cacert": .string(layout.caCertificate.string),
                 "cert": identity,
                 "key": identity,
             ]
         ]
     }
 
-    private func own(_ database: Database) -> JSONObject {
+    private func nodeSpecificSettings(_ database: Database) -> JSONObject {
         let identity = JSON.string(layout.memberIdentity.string)
         return [
             "name": .string(name),
@@ -115,11 +115,11 @@ struct MemberSettings: Sendable {
                 "connect_address": .string("\(Endpoint(host: address, port: layout.ports.restAPI))"),
                 "certfile": identity,
             ],
-            "ctl": ["cacert": .string(layout.authority.string), "certfile": identity],
+            "ctl": ["cacert": .string(layout.caCertificate.string), "certfile": identity],
             "postgresql": [
                 "listen": .string("*:\(database.port)"),
                 "connect_address": .string("\(Endpoint(host: address, port: database.port))"),
-                "data_dir": .string(database.dataDirectory.string), "bin_dir": .string(database.programs.string),
+                "data_dir": .string(database.dataDirectory.string), "bin_dir": .string(database.binDirectory.string),
                 "parameters": ["ssl": "on", "ssl_cert_file": identity, "ssl_key_file": identity],
             ],
         ]

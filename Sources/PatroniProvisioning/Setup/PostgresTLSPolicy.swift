@@ -6,7 +6,7 @@ import SystemPackage
 
 /// Only `init` applies this policy. A node that joins copies the settings of an existing member.
 struct PostgresTLSPolicy: Sendable {
-    let layout: Layout
+    let layout: NodeLayout
 
     /// Adds the policy to `settings`. If `isAdopted` is true, the server predates the cluster and keeps its socket
     /// directory and `pg_hba` rules.
@@ -16,7 +16,7 @@ struct PostgresTLSPolicy: Sendable {
         var rules = ["hostnossl all \(superuser) all reject"]
         let verification: JSON
         if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity.string {
-            verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.authority.string)]
+            verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.caCertificate.string)]
             // libpq does not use TLS on a socket, so a bad certificate cannot lock the agent out of its own server.
             settings.set(.bool(true), at: ["postgresql", "use_unix_socket"])
             if isAdopted {
@@ -33,7 +33,7 @@ struct PostgresTLSPolicy: Sendable {
         settings.apply(patch: [
             "postgresql": [
                 "authentication": ["superuser": verification, "replication": verification],
-                "pg_hba": JSON(words: rules + (postgres?["pg_hba"]).words),
+                "pg_hba": JSON(strings: rules + (postgres?["pg_hba"]).stringArray),
             ]
         ])
     }

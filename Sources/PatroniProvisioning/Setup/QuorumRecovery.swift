@@ -9,7 +9,7 @@ import PatroniSupport
 
 struct QuorumRecovery: Sendable {
     let host: Host
-    let machine: MachineRecord
+    let node: NodeRecord
     let admin: EtcdAdmin
 
     /// The state that this node can determine without a quorum.
@@ -19,17 +19,17 @@ struct QuorumRecovery: Sendable {
         var risk: SurvivorRisk
     }
 
-    private var name: MemberName { MemberName(machine.name) }
-    private var url: String { host.layout.clientURL(machine.address) }
+    private var name: MemberName { MemberName(node.name) }
+    private var url: String { host.layout.clientURL(node.address) }
 
-    func inspect(voters: Int) async throws(MachineFailure) -> State {
-        guard FileReading.exists(host.layout.memberFile) else {
-            throw MachineFailure(
+    func inspect(voters: Int) async throws(NodeError) -> State {
+        guard FileReading.exists(host.layout.configurationFile) else {
+            throw NodeError(
                 "cannot continue with this node alone: it has no database\n"
                     + "HINT: Run this command on a surviving database node.")
         }
         let local = try LocalMember(host).settings
-        var configuration = try MachineFailure.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
+        var configuration = try NodeError.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
         let prefix = ClusterPath(configuration.agent.cluster).prefix
         let cluster = await admin.hasSeenLeader(url) ? try? await readLocalCopy(prefix: prefix) : nil
         if let dynamic = cluster?.configuration?.values {
@@ -40,25 +40,25 @@ struct QuorumRecovery: Sendable {
     }
 
     /// Restarts etcd once as a single-member cluster, keeping all of its data.
-    func restartEtcdAlone() async throws(MachineFailure) {
+    func restartEtcdAlone() async throws(NodeError) {
         try await host.services.stop(Services.etcd)
-        try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
-        try OwnedFile.folder(host.layout.etcdRuntime, for: .owner)
-        try OwnedFile.write(host.layout.etcdOnce, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
-        defer { try? OwnedFile.remove(host.layout.etcdOnce) }
+        try await EtcdSnapshots(host: host).copyLocalDatabase(before: "forced-removal")
+        try OwnedFile.createDirectory(host.layout.etcdRuntime, for: .owner)
+        try OwnedFile.write(host.layout.etcdOneTimeSettings, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
+        defer { try? OwnedFile.remove(host.layout.etcdOneTimeSettings) }
         try await host.services.restart(Services.etcd)
-        if try StoreFile(layout: host.layout).follow(try await admin.promote(machine.address)) {
+        if try EtcdEndpointsFile(layout: host.layout).update(try await admin.promote(node.address)) {
             try await host.services.reloadIfRunning(Services.agent)
         }
     }
 
     /// Returns the reason why the operator's settings prevent a promotion, or nil if they do not.
-    func promotionObstacle(_ state: State) -> String? {
+    func promotionBlocker(_ state: State) -> String? {
         if state.cluster?.leaderName == name { return nil }
         if state.configuration.cluster.isPaused {
             return "the cluster is in maintenance mode. Run \"patronictl resume\""
         }
-        if !state.configuration.agent.tags.mayLead {
+        if !state.configuration.agent.tags.isEligibleForPromotion {
             return
                 "its tags prevent it. Remove nofailover or failover_priority from its configuration and reload patroni"
         }
@@ -68,7 +68,7 @@ struct QuorumRecovery: Sendable {
     /// Requests a manual failover, which overrides the rules that keep a stale or asynchronous replica from becoming
     /// leader. It does not override the failsafe list, so that list is deleted if necessary. The next leader rewrites
     /// it.
-    func requestPromotion(_ state: State) async throws(MachineFailure) {
+    func requestPromotion(_ state: State) async throws(NodeError) {
         let prefix = ClusterPath(state.configuration.agent.cluster).prefix
         let cluster = try await readLocalCopy(prefix: prefix)
         if cluster.leaderName == name { return }
@@ -82,23 +82,23 @@ struct QuorumRecovery: Sendable {
     }
 
     /// Waits until this node is the leader. The former leader's lock must expire first, which takes up to one `ttl`.
-    func waitForPromotion(_ state: State) async throws(MachineFailure) {
+    func waitForPromotion(_ state: State) async throws(NodeError) {
         let member = try LocalMember(host)
-        try await eventually(within: state.configuration.cluster.ttl * 2 + .seconds(60)) { () throws(MachineFailure) in
+        try await retrying(within: state.configuration.cluster.ttl * 2 + .seconds(60)) { () throws(NodeError) in
             let status = await member.page("patroni")
             if status?["role"] == "primary" || status?["role"] == "standby_leader", status?["state"] == "running",
                 status?["cluster_unlocked"] != true, (try? await member.cluster())?.leaderName == name
             {
                 return
             }
-            throw MachineFailure(
+            throw NodeError(
                 "etcd is running, but \(name) has not become the leader\nHINT: \"patronictl why\" and \"journalctl -u "
                     + "patroni\" show the reason. Fix it, and repeat this command.")
         }
     }
 
     /// Reads the cluster's keys from the local etcd member. A serializable read needs no quorum.
-    private func readLocalCopy(prefix: String) async throws(MachineFailure) -> Cluster {
+    private func readLocalCopy(prefix: String) async throws(NodeError) -> Cluster {
         let range: JSONObject = [
             "key": .string(Base64.encode(prefix)), "range_end": .string(Base64.encode(prefix.dropLast() + "0")),
             "serializable": true,

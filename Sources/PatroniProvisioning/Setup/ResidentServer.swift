@@ -6,7 +6,7 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct ResidentServer: Sendable, Equatable {
+struct ExistingServer: Sendable, Equatable {
     var dataDirectory: FilePath
     /// The systemd unit that runs the server.
     var unit: String?
@@ -29,8 +29,8 @@ struct ResidentServer: Sendable, Equatable {
     }
 
     /// Returns the Debian cluster that is using this port or will use it at the next boot.
-    static func debian(on port: Int, _ host: Host) async throws(MachineFailure) -> ResidentServer? {
-        guard Machine.findProgram("pg_lsclusters") != nil else { return nil }
+    static func debian(on port: Int, _ host: Host) async throws(NodeError) -> ExistingServer? {
+        guard SystemInfo.findExecutable("pg_lsclusters") != nil else { return nil }
         for line in try await host.tools.run(["pg_lsclusters", "--no-header"]).split(separator: "\n") {
             // The columns are version, name, port, status, owner, data directory and log file.
             let row = line.split(separator: " ")
@@ -38,7 +38,7 @@ struct ResidentServer: Sendable, Equatable {
             let startFile = FilePath("/etc/postgresql/\(row[0])/\(row[1])/start.conf")
             let lines = ((try? FileReading.text(startFile)) ?? "auto").split(separator: "\n")
             guard row[3].hasPrefix("online") || lines.contains(where: { $0.hasPrefix("auto") }) else { continue }
-            return ResidentServer(
+            return ExistingServer(
                 dataDirectory: FilePath(String(row[5])), unit: "postgresql@\(row[0])-\(row[1]).service",
                 startFile: startFile)
         }
@@ -47,30 +47,30 @@ struct ResidentServer: Sendable, Equatable {
 
     /// Returns a server that Debian's tools do not manage. A unit is attributed to it only if the unit's name contains
     /// "postgres", because a manually started server runs in the unit of a login session.
-    static func other(in dataDirectory: FilePath) -> ResidentServer {
+    static func unmanaged(in dataDirectory: FilePath) -> ExistingServer {
         let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
         let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
         let unit = groups.split { $0 == "/" || $0 == "\n" }.last { $0.hasSuffix(".service") && $0.contains("postgres") }
-        return ResidentServer(dataDirectory: dataDirectory, unit: unit.map(String.init))
+        return ExistingServer(dataDirectory: dataDirectory, unit: unit.map(String.init))
     }
 
-    var isRunning: Bool { ServerPrograms.folder(ofServerIn: dataDirectory) != nil }
+    var isRunning: Bool { BinDirectoryLocator.directory(ofServerIn: dataDirectory) != nil }
 
     /// Throws if Debian's service passes environment variables to the server, such as credentials for
     /// `archive_command`.
-    func requireEmptyEnvironment() throws(MachineFailure) {
+    func requireEmptyEnvironment() throws(NodeError) {
         guard let startFile else { return }
         let file = startFile.removingLastComponent().appending("environment")
         let lines = ((try? FileReading.text(file)) ?? "").split(whereSeparator: \.isNewline)
         guard lines.contains(where: { $0.prefix { $0 != "#" }.contains("=") }) else { return }
-        throw MachineFailure(
+        throw NodeError(
             "cannot adopt the server: \"\(file)\" sets environment variables\n"
                 + "HINT: Move them to /etc/patroni_env.conf as NAME=VALUE, and copy that file to every node that joins."
         )
     }
 
     /// Shuts the server down cleanly and prevents it from starting at boot.
-    func retire(_ host: Host) async throws(MachineFailure) {
+    func stopAndDisable(_ host: Host) async throws(NodeError) {
         if let startFile {
             let text =
                 "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
@@ -78,9 +78,9 @@ struct ResidentServer: Sendable, Equatable {
             try await host.tools.run(["systemctl", "daemon-reload"])
             if let unit { try await host.services.stop(unit) }
         } else if let unit {
-            try await host.services.switchOff(unit)
+            try await host.services.disableAndStop(unit)
         }
-        guard let programs = ServerPrograms.folder(ofServerIn: dataDirectory) else { return }
+        guard let programs = BinDirectoryLocator.directory(ofServerIn: dataDirectory) else { return }
         try await host.asPostgres.run(
             [programs.appending("pg_ctl").string, "stop", "-D", dataDirectory.string, "-m", "fast", "-t", "900"],
             within: .seconds(910))
@@ -93,28 +93,28 @@ struct LocalSQL: Sendable {
     let port: Int
 
     @discardableResult
-    func run(_ script: String, in database: String = "postgres") async throws(MachineFailure) -> String {
-        let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", login(database)]
-        return String(try await host.asPostgres.run(words, input: Self.session + script).filter { $0 != "\n" })
+    func run(_ script: String, in database: String = "postgres") async throws(NodeError) -> String {
+        let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connectionString(database)]
+        return String(try await host.asPostgres.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
     }
 
     /// SQL that overrides those defaults of an existing server under which the statements would fail.
-    private static let session = """
+    private static let sessionSetup = """
         SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
         SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;
 
         """
 
-    func login(_ database: String = "postgres") -> String {
+    func connectionString(_ database: String = "postgres") -> String {
         "host=/var/run/postgresql port=\(port) user=postgres dbname=\(database)"
     }
 
     /// Returns whether no object has been created since `initdb`, whose objects have OIDs below 16384.
-    func isUnused() async throws(MachineFailure) -> Bool {
+    func isUnused() async throws(NodeError) -> Bool {
         let catalogs = ["database", "authid", "class", "proc", "type", "namespace", "largeobject_metadata"]
         let made = catalogs.map { "EXISTS (SELECT FROM pg_catalog.pg_\($0) WHERE oid >= 16384)" }
-        let question = "SELECT pg_catalog.pg_is_in_recovery() OR \(made.joined(separator: " OR "));"
-        for database in ["postgres", "template1"] where try await run(question, in: database) != "f" { return false }
+        let query = "SELECT pg_catalog.pg_is_in_recovery() OR \(made.joined(separator: " OR "));"
+        for database in ["postgres", "template1"] where try await run(query, in: database) != "f" { return false }
         return true
     }
 }

@@ -6,142 +6,142 @@ import SystemPackage
 
 struct Setup {
     let host: Host
-    private(set) var machine: MachineRecord
-    private var layout: Layout { host.layout }
+    private(set) var node: NodeRecord
+    private var layout: NodeLayout { host.layout }
 
     /// Returns a description of the plan for the operator.
-    static func announcement(_ machine: MachineRecord, _ layout: Layout) -> String {
-        guard let plan = machine.plan else { return "" }
+    static func planDescription(_ node: NodeRecord, _ layout: NodeLayout) -> String {
+        guard let plan = node.plan else { return "" }
         var lines = [
-            machine.role == .founder
+            node.role == .founder
                 ? "make a certificate authority, certificates and passwords" : "make this machine's certificates"
         ]
-        if plan.endsIdleEtcd { lines.append("switch off etcd.service, which holds no keys") }
-        if machine.runsEtcd { lines.append("run a member of etcd at \(layout.clientURL(machine.address))") }
-        let data = plan.postgres("data_dir")
+        if plan.stopsIdleEtcd { lines.append("switch off etcd.service, which holds no keys") }
+        if node.runsEtcd { lines.append("run a member of etcd at \(layout.clientURL(node.address))") }
+        let data = plan.postgresSetting("data_dir")
         if plan.adopts {
             lines.append("add the roles \(Adoption.superuser) and \(Adoption.replicator) to the server in \(data)")
             lines.append("take it out of its service and RESTART it once, listening on all addresses")
-        } else if machine.role != .witness {
-            if let server = plan.resident {
+        } else if node.role != .witness {
+            if let server = plan.existingServer {
                 lines.append("switch off the server in \(server.dataDirectory), which has the port; its files stay")
             }
-            lines.append(machine.role == .founder ? "create a database in \(data)" : "copy the database to \(data)")
+            lines.append(node.role == .founder ? "create a database in \(data)" : "copy the database to \(data)")
         }
-        if machine.role != .witness { lines.append("write \(layout.memberFile), and start the service patroni") }
+        if node.role != .witness { lines.append("write \(layout.configurationFile), and start the service patroni") }
         lines.append("start the service patroni-care")
-        return "\(machine.name) at \(machine.address), for the cluster \(machine.scope). This will\n"
+        return "\(node.name) at \(node.address), for the cluster \(node.scope). This will\n"
             + lines.map { "  - \($0)" }.joined(separator: "\n")
     }
 
     /// Runs the remaining steps. On a node that is already set up, it only starts stopped services and waits for them.
-    mutating func run() async throws(MachineFailure) -> MachineRecord {
-        try machine.write(layout)
-        while var plan = machine.plan {
-            try await carryOut(plan)
-            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.next }).dropFirst().first else { break }
-            plan.next = next
-            machine.stage = .settingUp(plan)
-            try machine.write(layout)
+    mutating func run() async throws(NodeError) -> NodeRecord {
+        try node.write(layout)
+        while var plan = node.plan {
+            try await performNextStep(plan)
+            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.nextStep }).dropFirst().first else { break }
+            plan.nextStep = next
+            node.stage = .settingUp(plan)
+            try node.write(layout)
         }
-        if machine.runsEtcd { try await host.services.switchOn(Services.etcd) }
-        if machine.role != .witness {
+        if node.runsEtcd { try await host.services.enableAndStart(Services.etcd) }
+        if node.role != .witness {
             let postgres = try LocalMember(host).settings["postgresql"]
             if let data = postgres?["data_dir"]?.string, postgres?["config_dir"] == nil {
                 try await DebianRegistry(host: host).unregister(FilePath(data))
             }
-            try await host.services.switchOn(Services.agent)
-            host.say("\(machine.name) \(try await LocalMember(host).waitUntilInService(say: host.say))")
+            try await host.services.enableAndStart(Services.agent)
+            host.printLine("\(node.name) \(try await LocalMember(host).waitUntilInService(report: host.printLine))")
         }
-        machine.stage = .member
-        try machine.write(layout)
-        try await host.services.switchOn(Services.care)
-        return machine
+        node.stage = .member
+        try node.write(layout)
+        try await host.services.enableAndStart(Services.maintenance)
+        return node
     }
 
-    private func carryOut(_ plan: SetupPlan) async throws(MachineFailure) {
-        let database = FirstDatabase(host: host, plan: plan)
-        switch plan.next {
+    private func performNextStep(_ plan: SetupPlan) async throws(NodeError) {
+        let database = InitialDatabase(host: host, plan: plan)
+        switch plan.nextStep {
         case .certificates: try await writeCertificates(plan)
-        case .etcd: if machine.runsEtcd { try await startEtcd(plan) }
+        case .etcd: if node.runsEtcd { try await startEtcd(plan) }
         case .roles: if plan.adopts { try await database.addRoles() }
         case .database:
-            guard machine.role != .witness else { return }
-            try await plan.resident?.retire(host)
-            let parent = FilePath(plan.postgres("data_dir")).parent
-            if !FileReading.exists(parent) { try OwnedFile.folder(parent, of: layout.postgres, mode: 0o755) }
+            guard node.role != .witness else { return }
+            try await plan.existingServer?.stopAndDisable(host)
+            let parent = FilePath(plan.postgresSetting("data_dir")).parent
+            if !FileReading.exists(parent) { try OwnedFile.createDirectory(parent, of: layout.postgresUser, mode: 0o755) }
             if plan.adopts {
                 try await database.addMissingFiles()
-            } else if machine.role == .founder {
+            } else if node.role == .founder {
                 try await database.create()
             }
         case .configuration:
-            guard machine.role != .witness else { return }
-            try OwnedFile.write(layout.memberFile, MemberFile.text(plan.settings), for: .group(of: layout.postgres))
+            guard node.role != .witness else { return }
+            try OwnedFile.write(layout.configurationFile, LocalConfigurationFile.text(plan.settings), for: .group(of: layout.postgresUser))
         case .agent: break
         }
     }
 
-    private func writeCertificates(_ plan: SetupPlan) async throws(MachineFailure) {
-        let agent = OwnedFile.Readers.group(of: layout.postgres)
-        try OwnedFile.folder(layout.certificates, for: agent)
+    private func writeCertificates(_ plan: SetupPlan) async throws(NodeError) {
+        let agent = OwnedFile.Readers.group(of: layout.postgresUser)
+        try OwnedFile.createDirectory(layout.certificates, for: agent)
         var files = plan.files
-        if machine.role == .founder {
+        if node.role == .founder {
             // Nothing trusts the CA until this step is complete, so a repeated step can safely create a new one.
-            let new = try await CertificateAuthority(host: host).create(for: machine.scope)
-            files = [SetupPlan.authority: new.certificate, SetupPlan.authorityKey: new.key]
+            let new = try await CertificateAuthority(host: host).create(for: node.scope)
+            files = [SetupPlan.caCertificateName: new.certificate, SetupPlan.caKeyName: new.key]
         }
         for (name, text) in files {
-            if name == SetupPlan.authorityKey {
-                try OwnedFile.write(layout.authorityKey, text, for: .owner)
+            if name == SetupPlan.caKeyName {
+                try OwnedFile.write(layout.caKey, text, for: .owner)
             } else {
                 try OwnedFile.write(layout.certificates.appending(FilePath(name).fileName), text, for: agent)
             }
         }
-        if machine.runsEtcd {
-            try OwnedFile.folder(layout.etcdConfiguration, for: .group(of: layout.etcd))
+        if node.runsEtcd {
+            try OwnedFile.createDirectory(layout.etcdConfiguration, for: .group(of: layout.etcdUser))
             try OwnedFile.write(
-                layout.etcdAuthority, try OwnedFile.read(layout.authority), for: .group(of: layout.etcd))
+                layout.etcdCACertificate, try OwnedFile.read(layout.caCertificate), for: .group(of: layout.etcdUser))
         }
-        try await CertificateAuthority(host: host).issue(for: machine)
+        try await CertificateAuthority(host: host).issue(for: node)
     }
 
     /// Returns whether an earlier attempt at this step left etcd data that must be deleted. On the first node, no agent
     /// has written to etcd yet, and an interrupted first start might never elect a leader. A member that has since been
     /// removed cannot start under its old identity.
-    private func hasUselessEtcdData(_ admin: EtcdAdmin) async -> Bool {
+    private func hasStaleEtcdData(_ admin: EtcdAdmin) async -> Bool {
         if OwnedFile.isEmpty(layout.etcdData) { return false }
-        if machine.role == .founder { return true }
-        guard let survey = try? await admin.survey() else { return false }
-        return survey.hasMajority && survey.member(at: machine.address) == nil
+        if node.role == .founder { return true }
+        guard let etcdStatus = try? await admin.clusterStatus() else { return false }
+        return etcdStatus.hasQuorum && etcdStatus.member(at: node.address) == nil
     }
 
-    private func startEtcd(_ plan: SetupPlan) async throws(MachineFailure) {
-        if plan.endsIdleEtcd { try await host.services.switchOff("etcd.service") }
-        let admin = try EtcdAdmin(host, machine)
-        var others: [EtcdSurvey.Member] = []
-        if await hasUselessEtcdData(admin) {
+    private func startEtcd(_ plan: SetupPlan) async throws(NodeError) {
+        if plan.stopsIdleEtcd { try await host.services.disableAndStop("etcd.service") }
+        let admin = try EtcdAdmin(host, node)
+        var others: [EtcdClusterStatus.Member] = []
+        if await hasStaleEtcdData(admin) {
             try await host.services.stop(Services.etcd)
             try OwnedFile.remove(layout.etcdData)
         }
-        if machine.role != .founder {
-            let survey = try await admin.addLearner(
-                machine.name, at: machine.address, hasData: !OwnedFile.isEmpty(layout.etcdData))
-            others = survey.members.filter { $0.address != machine.address }
+        if node.role != .founder {
+            let etcdStatus = try await admin.addLearner(
+                node.name, at: node.address, hasData: !OwnedFile.isEmpty(layout.etcdData))
+            others = etcdStatus.members.filter { $0.address != node.address }
         }
-        try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700)
-        try EtcdSettings(layout: layout).write(for: machine, joining: others)
-        try await host.services.switchOn(Services.etcd)
-        let survey = try await admin.promote(machine.address)
-        try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            try await admin.note(machine.name, hasDeparted: false, try admin.voter(in: survey))
+        try OwnedFile.createDirectory(layout.etcdData, of: layout.etcdUser, mode: 0o700)
+        try EtcdSettings(layout: layout).write(for: node, joining: others)
+        try await host.services.enableAndStart(Services.etcd)
+        let etcdStatus = try await admin.promote(node.address)
+        try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            try await admin.recordDeparture(node.name, hasDeparted: false, try admin.healthyVoterURL(in: etcdStatus))
         }
-        try StoreFile(layout: layout).follow(survey)
-        try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            guard try await NodeMembership(host: host, machine: machine).record(admin) else {
-                throw MachineFailure("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
+        try EtcdEndpointsFile(layout: layout).update(etcdStatus)
+        try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            guard try await NodeMembership(host: host, node: node).record(admin) else {
+                throw NodeError("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
             }
         }
-        host.say("etcd runs on \(survey.voters.map(\.label).listed("and"))")
+        host.printLine("etcd runs on \(etcdStatus.voters.map(\.label).joinedAsList("and"))")
     }
 }

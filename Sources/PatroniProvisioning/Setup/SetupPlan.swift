@@ -8,8 +8,8 @@ struct SetupPlan: Sendable, Equatable {
     /// completion.
     enum Step: String, Sendable, CaseIterable { case certificates, etcd, roles, database, configuration, agent }
 
-    static let authority = "ca.crt"
-    static let authorityKey = "ca.key"
+    static let caCertificateName = "ca.crt"
+    static let caKeyName = "ca.key"
 
     /// The member's configuration, which is empty for a witness.
     var settings = JSONObject()
@@ -18,40 +18,40 @@ struct SetupPlan: Sendable, Equatable {
     /// The client URLs of the etcd cluster that this node joins.
     var etcdURLs: [String] = []
     /// An existing PostgreSQL server that must release its port.
-    var resident: ResidentServer?
+    var existingServer: ExistingServer?
     /// Whether the cluster takes over the existing server's data.
     var adopts = false
     /// The contents of the configuration files in the adopted data directory at the time that `settings` was derived,
     /// keyed by name.
     var supersededFiles: [String: String] = [:]
     /// Whether to stop the unused etcd that Debian's package has started.
-    var endsIdleEtcd = false
-    var next = Step.certificates
+    var stopsIdleEtcd = false
+    var nextStep = Step.certificates
 
     init() {}
 
     init?(_ json: JSON?) {
         guard let json, let next = json["next"]?.string.flatMap(Step.init) else { return nil }
-        self.next = next
+        self.nextStep = next
         settings = json["settings"]?.object ?? [:]
-        files = json["files"].texts
-        etcdURLs = json["etcd"].words
-        resident = ResidentServer(json["resident"])
+        files = json["files"].stringDictionary
+        etcdURLs = json["etcd"].stringArray
+        existingServer = ExistingServer(json["resident"])
         adopts = json["adopts"] == true
-        supersededFiles = json["superseded_files"].texts
-        endsIdleEtcd = json["ends_idle_etcd"] == true
+        supersededFiles = json["superseded_files"].stringDictionary
+        stopsIdleEtcd = json["ends_idle_etcd"] == true
     }
 
     var json: JSON {
         [
-            "next": .string(next.rawValue), "settings": .object(settings), "files": JSON(texts: files),
-            "etcd": JSON(words: etcdURLs), "resident": resident?.json ?? .null, "adopts": .bool(adopts),
-            "ends_idle_etcd": .bool(endsIdleEtcd), "superseded_files": JSON(texts: supersededFiles),
+            "next": .string(nextStep.rawValue), "settings": .object(settings), "files": JSON(stringDictionary: files),
+            "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null, "adopts": .bool(adopts),
+            "ends_idle_etcd": .bool(stopsIdleEtcd), "superseded_files": JSON(stringDictionary: supersededFiles),
         ]
     }
 
     /// Returns a string value from the `postgresql` section.
-    func postgres(_ path: String...) -> String { settings.value(at: ["postgresql"] + path[...])?.string ?? "" }
+    func postgresSetting(_ path: String...) -> String { settings.value(at: ["postgresql"] + path[...])?.string ?? "" }
 
-    var port: Int { Endpoint.split(postgres("connect_address"), defaultPort: 5432)?.port ?? 5432 }
+    var port: Int { Endpoint.split(postgresSetting("connect_address"), defaultPort: 5432)?.port ?? 5432 }
 }

@@ -9,68 +9,68 @@ import SystemPackage
 /// never expires before the one that it replaces. Every peer that accepted the old certificate therefore accepts the
 /// new one, regardless of its clock.
 struct CertificateAuthority: Sendable {
-    static let certificateLife = Duration.seconds(365 * 86400)
+    static let certificateLifetime = Duration.seconds(365 * 86400)
     /// The lifetime of the CA certificate. etcd reads it only at startup, so it must outlast the cluster.
-    private static let ownLife = Duration.seconds(100 * 365 * 86400)
+    private static let caLifetime = Duration.seconds(100 * 365 * 86400)
 
     let host: Host
-    private var layout: Layout { host.layout }
+    private var layout: NodeLayout { host.layout }
 
-    var hasKey: Bool { FileReading.exists(layout.authorityKey) }
+    var hasKey: Bool { FileReading.exists(layout.caKey) }
 
-    func validity() throws(MachineFailure) -> CertificateLife {
-        guard let life = CertificateLife(pem: try OwnedFile.read(layout.authority)) else {
-            throw MachineFailure("\"\(layout.authority)\" does not contain a certificate")
+    func validity() throws(NodeError) -> CertificateValidity {
+        guard let life = CertificateValidity(pem: try OwnedFile.read(layout.caCertificate)) else {
+            throw NodeError("\"\(layout.caCertificate)\" does not contain a certificate")
         }
         return life
     }
 
     /// Creates a CA certificate and key in PEM format. The certificate is valid from 1970, so a clock that is ahead
     /// during `init` does no harm.
-    func create(for scope: String) async throws(MachineFailure) -> (certificate: String, key: String) {
+    func create(for scope: String) async throws(NodeError) -> (certificate: String, key: String) {
         let extensions = "basicConstraints = critical, CA:true, pathlen:0\nkeyUsage = critical, keyCertSign"
         let request = try await SigningRequest(host.tools)
-        let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.ownLife)
+        let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.caLifetime)
         let certificate = try await sign(
-            request.text, "/O=patroni/CN=\(scope)", extensions, period, ownKey: request.key)
+            request.pem, "/O=patroni/CN=\(scope)", extensions, period, ownKey: request.key)
         return (certificate, request.key)
     }
 
     /// Installs the certificates of a node that is being set up.
-    func issue(for machine: MachineRecord) async throws(MachineFailure) {
-        let certificates = NodeCertificates(host: host, node: machine)
+    func issue(for node: NodeRecord) async throws(NodeError) {
+        let certificates = NodeCertificates(host: host, node: node)
         if hasKey { return try await certificates.renew() }
         // A witness has received its certificate from the join service.
         try await certificates.install(try OwnedFile.read(layout.memberIdentity))
     }
 
     /// Returns a new certificate followed by its key.
-    func identity(for subject: CertificateSubject, replacing expiry: WallTime?) async throws(MachineFailure) -> String {
+    func identity(for subject: CertificateSubject, replacing expiry: WallTime?) async throws(NodeError) -> String {
         let request = try await SigningRequest(host.tools)
-        return try await sign(request.text, for: subject, replacing: expiry) + request.key
+        return try await sign(request.pem, for: subject, replacing: expiry) + request.key
     }
 
     /// Signs a certificate, using only the public key of `request`. `expiry` is the expiry of the certificate that it
     /// replaces.
     func sign(_ request: String, for subject: CertificateSubject, replacing expiry: WallTime?)
-        async throws(MachineFailure) -> String
+        async throws(NodeError) -> String
     {
         let (own, now) = (try validity(), host.time.wallTime)
-        guard own.isGood(at: now) else {
-            throw MachineFailure(
+        guard own.isValid(at: now) else {
+            throw NodeError(
                 "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
         }
-        let end = min(max(now + Self.certificateLife, expiry ?? now), own.end)
+        let end = min(max(now + Self.certificateLifetime, expiry ?? now), own.end)
         return try await sign(request, subject.distinguishedName, subject.extensions, (own.start, end), ownKey: nil)
     }
 
     /// Returns the first certificate in `text` and its SHA-256 hash. Further certificates are discarded, so that they
     /// are never trusted.
-    static func first(in text: String, _ tools: Tools) async throws(MachineFailure) -> (pem: String, hash: String) {
+    static func firstCertificate(in text: String, _ tools: ToolRunner) async throws(NodeError) -> (pem: String, hash: String) {
         let output = try await tools.run(["openssl", "x509", "-fingerprint", "-sha256"], input: text)
         let parts = output.split(separator: "\n", maxSplits: 1)
         guard parts.count == 2, let hash = parts[0].split(separator: "=").last else {
-            throw MachineFailure("openssl did not print the fingerprint of the certificate")
+            throw NodeError("openssl did not print the fingerprint of the certificate")
         }
         return (String(parts[1]), hash.lowercased().filter(\.isHexDigit))
     }
@@ -80,34 +80,34 @@ struct CertificateAuthority: Sendable {
     private func sign(
         _ request: String, _ subject: String, _ extensions: String, _ period: (start: WallTime, end: WallTime),
         ownKey: String?
-    ) async throws(MachineFailure) -> String {
-        try await host.withScratch { folder throws(MachineFailure) in
+    ) async throws(NodeError) -> String {
+        try await host.withScratch { directory throws(NodeError) in
             let files = [
-                "index": "", "openssl.cnf": Self.settings(in: folder, extensions), "request": request,
+                "index": "", "openssl.cnf": Self.settings(in: directory, extensions), "request": request,
                 "key": ownKey ?? "",
             ]
-            for (name, text) in files { try OwnedFile.write(folder.appending(name), text, for: .owner) }
+            for (name, text) in files { try OwnedFile.write(directory.appending(name), text, for: .owner) }
             let signer =
                 ownKey == nil
-                ? ["-cert", layout.authority.string, "-keyfile", layout.authorityKey.string]
-                : ["-selfsign", "-keyfile", folder.appending("key").string]
+                ? ["-cert", layout.caCertificate.string, "-keyfile", layout.caKey.string]
+                : ["-selfsign", "-keyfile", directory.appending("key").string]
             return try await host.tools.run(
                 [
-                    "openssl", "ca", "-config", folder.appending("openssl.cnf").string, "-batch", "-notext", "-in",
-                    folder.appending("request").string,
+                    "openssl", "ca", "-config", directory.appending("openssl.cnf").string, "-batch", "-notext", "-in",
+                    directory.appending("request").string,
                     "-subj", subject, "-startdate", Self.date(period.start), "-enddate", Self.date(period.end),
                 ] + signer)
         }
     }
 
-    private static func settings(in folder: FilePath, _ extensions: String) -> String {
+    private static func settings(in directory: FilePath, _ extensions: String) -> String {
         """
         [ca]
         default_ca = cluster
         [cluster]
-        database = \(folder)/index
-        new_certs_dir = \(folder)
-        serial = \(folder)/serial
+        database = \(directory)/index
+        new_certs_dir = \(directory)
+        serial = \(directory)/serial
         rand_serial = yes
         default_md = sha256
         policy = subjects

@@ -15,10 +15,10 @@ struct CertificateSubject: Sendable {
     let distinguishedName: String
     let extensions: String
 
-    init(name: String, address: String) throws(MachineFailure) {
-        try MachineRecord.check(name, as: "the node name")
+    init(name: String, address: String) throws(NodeError) {
+        try NodeRecord.check(name, as: "the node name")
         guard IPAddress(address) != nil, address.utf8.allSatisfy(Array("0123456789abcdefABCDEF.:".utf8).contains) else {
-            throw MachineFailure("\(JSON.string(address).text()) is not a valid IP address")
+            throw NodeError("\(JSON.string(address).text()) is not a valid IP address")
         }
         // etcd's gateway connects to its own server with the server certificate, so both purposes are required. Before
         // version 15, libpq compares an IP address only with DNS entries.

@@ -12,70 +12,70 @@ import SystemPackage
 /// `GET /authority` requires a token's name. `GET /invitation` and `POST /certificate` require its secret. Any other request gets
 /// an empty 403, or 429 while its address is rate-limited.
 final class JoinServer: RequestHandler {
-    typealias Inviting = @Sendable (_ isWitness: Bool, _ client: String) async throws(MachineFailure) -> Invitation
+    typealias BundleProvider = @Sendable (_ isWitness: Bool, _ client: String) async throws(NodeError) -> JoinBundle
 
     private let host: Host
-    private let invite: Inviting
+    private let makeBundle: BundleProvider
     private let log = Logger(label: "patroni.door")
     private let limiter = Mutex(AuthRateLimiter())
     private let signatures = Atomic(0)
 
-    init(_ host: Host, invite: @escaping Inviting) {
+    init(_ host: Host, makeBundle: @escaping BundleProvider) {
         self.host = host
-        self.invite = invite
+        self.makeBundle = makeBundle
     }
 
     /// Serves requests until the last token has expired. `opened` is called once the server is listening, or
     /// immediately if there is no token.
-    func serve(at address: String, opened: @Sendable () -> Void) async throws(MachineFailure) {
+    func serve(at address: String, opened: @Sendable () -> Void) async throws(NodeError) {
         if await tokens().isEmpty { return opened() }
         // The service has its own certificate. A node certificate would prove nothing, because the postgres and etcd
         // users of every node can read one.
         let identity = host.layout.joinRuntime.appending("service.pem")
-        try OwnedFile.folder(host.layout.joinRuntime, for: .owner)
+        try OwnedFile.createDirectory(host.layout.joinRuntime, for: .owner)
         try OwnedFile.write(
             identity, try await authority().identity(for: .joinService, replacing: ownExpiry), for: .owner)
-        let place = Endpoint(host: address, port: host.layout.ports.door)
+        let endpoint = Endpoint(host: address, port: host.layout.ports.joinService)
         var options = ServerOptions(
-            listen: place, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
+            listen: endpoint, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
         (options.limits.body, options.limits.head, options.limits.connections) = (2048, 2048, 64)
         let server = HTTPServer(handler: self, log: log, time: host.time)
         do throws(ServerFailure) { try await server.apply(options) } catch {
-            throw MachineFailure("could not listen for join requests on \(place): \(error)")
+            throw NodeError("could not listen for join requests on \(endpoint): \(error)")
         }
         opened()
         while await !tokens().isEmpty, !Task.isCancelled { await host.time.sleep(until: host.time.now + .seconds(1)) }
         await server.stop(by: host.time.now + .seconds(5))
     }
 
-    func answer(_ request: ServerRequest) -> ServerResponse? {
+    func immediateResponse(to request: ServerRequest) -> ServerResponse? {
         limiter.withLock { $0.allows(request.clientAddress, at: host.time.now) } ? nil : .bareStatus(429)
     }
 
     func respond(_ request: ServerRequest) async -> ServerResponse {
-        if let status = refusal(of: request, await tokens()) { return .bareStatus(status) }
-        do throws(MachineFailure) {
+        if let status = rejectionStatus(for: request, await tokens()) { return .bareStatus(status) }
+        do throws(NodeError) {
             switch request.path {
-            case "/authority": return .text(200, try OwnedFile.read(host.layout.authority))
+            case "/authority": return .text(200, try OwnedFile.read(host.layout.caCertificate))
             case "/certificate": return .text(200, try await certificate(for: request))
-            default: return .json(200, try await invitation(for: request).json)
+            default: return .json(200, try await joinBundle(for: request).json)
             }
         } catch { return .text(503, "\(error)") }
     }
 
-    private func invitation(for request: ServerRequest) async throws(MachineFailure) -> Invitation {
+    private func joinBundle(for request: ServerRequest) async throws(NodeError) -> JoinBundle {
         let isWitness = request.queryFlags.contains("witness")
         guard !isWitness || request.queryFlags.contains("csr") else {
-            throw MachineFailure(
+            throw NodeError(
                 "witnesses no longer receive the CA key, which this version of \"patroni join\" requires\n"
                     + "HINT: Upgrade the patroni-swift package on the witness.")
         }
-        let invitation = try await invite(isWitness, request.clientAddress)
+        let bundle = try await makeBundle(isWitness, request.clientAddress)
         log.info("authorized a join request from \(request.clientAddress)")
-        return invitation
+        return bundle
     }
 
-    private func certificate(for request: ServerRequest) async throws(MachineFailure) -> String {
+    private func certificate(for request: ServerRequest) async throws(NodeError) -> String {
         let body = try? JSON.parse(request.body)
         let subject = try CertificateSubject(name: body?["name"]?.string ?? "", address: body?["address"]?.string ?? "")
         let certificate = try await authority().sign(body?["request"]?.string ?? "", for: subject, replacing: ownExpiry)
@@ -86,7 +86,7 @@ final class JoinServer: RequestHandler {
     /// The expiry of this node's certificate. As a lower bound for new certificates, it keeps them valid if this node's
     /// clock is behind.
     private var ownExpiry: WallTime? {
-        (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateLife(pem: $0) }?.end
+        (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateValidity(pem: $0) }?.end
     }
 
     /// Returns a CA with its own scratch directory, because requests are handled concurrently.
@@ -99,7 +99,7 @@ final class JoinServer: RequestHandler {
 
     /// Returns the HTTP status for a rejected request. Checking and counting share one lock, so that concurrent
     /// requests get no more attempts than sequential ones.
-    private func refusal(of request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
+    private func rejectionStatus(for request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
         let accepted =
             switch (request.method, request.path) {
             case ("GET", "/authority"): tokens.map(\.name)
@@ -116,5 +116,5 @@ final class JoinServer: RequestHandler {
         }
     }
 
-    private func tokens() async -> [JoinToken] { await offPool { [host] in TokenFile(host: host).valid.map(\.token) } }
+    private func tokens() async -> [JoinToken] { await offPool { [host] in TokenFile(host: host).validTokens.map(\.token) } }
 }

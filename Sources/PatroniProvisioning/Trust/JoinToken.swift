@@ -2,26 +2,26 @@
 
 /// The hash authenticates the cluster to the new node, and the secret authenticates the node to the cluster.
 struct JoinToken: Sendable, Equatable, CustomStringConvertible {
-    var authorityHash: String
+    var caHash: String
     /// The public part, which is sent before the join service is verified. It grants access only to the CA certificate.
     var name: String
     var secret: String
 
-    init(authorityHash: String, name: String, secret: String) {
-        (self.authorityHash, self.name, self.secret) = (authorityHash, name, secret)
+    init(caHash: String, name: String, secret: String) {
+        (self.caHash, self.name, self.secret) = (caHash, name, secret)
     }
 
-    init(_ text: String) throws(MachineFailure) {
+    init(_ text: String) throws(NodeError) {
         let word = text.filter { !$0.isWhitespace }
         let parts = word.dropFirst(2).split(separator: ".").map { $0.lowercased() }
         guard word.hasPrefix("K1"), parts.map(\.count) == [64, 16, 32],
             parts.joined().allSatisfy({ $0.isASCII && $0.isHexDigit })
         else {
-            throw MachineFailure(
+            throw NodeError(
                 "this is no whole token: one has 116 characters and begins with K1. patroni token, on a database "
                     + "server of the cluster, prints a new one")
         }
-        self.init(authorityHash: parts[0], name: parts[1], secret: parts[2])
+        self.init(caHash: parts[0], name: parts[1], secret: parts[2])
     }
 
     /// The name prefix of every token whose join service has its own certificate. The token, not the server, determines
@@ -31,5 +31,5 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
 
     var requiresServiceCertificate: Bool { name.hasPrefix(Self.verifiedServicePrefix) }
 
-    var description: String { "K1\(authorityHash).\(name).\(secret)" }
+    var description: String { "K1\(caHash).\(name).\(secret)" }
 }

@@ -10,17 +10,17 @@ struct NodeCertificates: Sendable {
     static let renewalMargin = Duration.seconds(120 * 86400)
 
     let host: Host
-    let node: MachineRecord
-    private var layout: Layout { host.layout }
+    let node: NodeRecord
+    private var layout: NodeLayout { host.layout }
     private var authority: CertificateAuthority { CertificateAuthority(host: host) }
 
     private var files: [(path: FilePath, user: String)] {
-        [(layout.memberIdentity, layout.postgres)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcd)] : [])
+        [(layout.memberIdentity, layout.postgresUser)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcdUser)] : [])
     }
 
     /// The validity period of each certificate, or nil for a file that is missing or unreadable.
-    private var periods: [CertificateLife?] {
-        files.map { file in (try? OwnedFile.read(file.path)).flatMap { CertificateLife(pem: $0) } }
+    private var periods: [CertificateValidity?] {
+        files.map { file in (try? OwnedFile.read(file.path)).flatMap { CertificateValidity(pem: $0) } }
     }
 
     /// The earliest expiry of the certificates, or 1970 if one is missing.
@@ -31,7 +31,7 @@ struct NodeCertificates: Sendable {
 
     /// Returns whether a certificate is missing, not yet valid or about to expire. A limit that the CA imposes is
     /// ignored, because a renewal cannot change it.
-    func isRenewalDue() throws(MachineFailure) -> Bool {
+    func isRenewalDue() throws(NodeError) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
         return periods.contains { period in
             guard let period else { return true }
@@ -40,7 +40,7 @@ struct NodeCertificates: Sendable {
     }
 
     /// Replaces all keys and certificates. Requires the CA key.
-    func renew() async throws(MachineFailure) {
+    func renew() async throws(NodeError) {
         let (subject, expiry) = (try CertificateSubject(name: node.name, address: node.address), latestExpiry)
         for (path, user) in files {
             try OwnedFile.write(
@@ -50,13 +50,13 @@ struct NodeCertificates: Sendable {
 
     /// Installs a certificate that another node has signed, together with its key. It must be valid for at least as
     /// long as the current ones.
-    func install(_ identity: String) async throws(MachineFailure) {
+    func install(_ identity: String) async throws(NodeError) {
         try await host.tools.run(
             ["openssl", "verify"] + Self.verification(name: node.name, address: node.address, layout), input: identity)
-        guard let new = CertificateLife(pem: identity), new.start <= (try authority.validity().start),
+        guard let new = CertificateValidity(pem: identity), new.start <= (try authority.validity().start),
             new.end >= latestExpiry ?? new.end
         else {
-            throw MachineFailure(
+            throw NodeError(
                 "could not install the new certificate: it is valid for less time than the current one")
         }
         for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }
@@ -64,9 +64,9 @@ struct NodeCertificates: Sendable {
 
     /// Returns OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the
     /// clock.
-    static func verification(name: String, address: String, _ layout: Layout) -> [String] {
+    static func verification(name: String, address: String, _ layout: NodeLayout) -> [String] {
         [
-            "-CAfile", layout.authority.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
+            "-CAfile", layout.caCertificate.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
             "-verify_hostname", name, "-verify_ip", address,
         ]
     }

@@ -9,7 +9,7 @@ struct TokenFile: Sendable {
     let host: Host
 
     /// The unexpired tokens, oldest first. An unreadable file yields none, which keeps the join service closed.
-    var valid: [Entry] {
+    var validTokens: [Entry] {
         let rows = (try? JSON.parse(try FileReading.bytes(host.layout.tokens)))?.array ?? []
         let now = host.time.wallTime
         return rows.compactMap { row in
@@ -20,18 +20,18 @@ struct TokenFile: Sendable {
         }
     }
 
-    func add(life: Duration) async throws(MachineFailure) -> Entry {
-        let hash = try await CertificateAuthority.first(in: try OwnedFile.read(host.layout.authority), host.tools).hash
+    func add(lifetime: Duration) async throws(NodeError) -> Entry {
+        let hash = try await CertificateAuthority.firstCertificate(in: try OwnedFile.read(host.layout.caCertificate), host.tools).hash
         let token = JoinToken(
-            authorityHash: hash, name: JoinToken.verifiedServicePrefix + (try await host.tools.secret(bytes: 5)),
-            secret: try await host.tools.secret())
-        let new: Entry = (token, host.time.wallTime + life)
-        let rows = (valid + [new]).map { entry -> JSON in
+            caHash: hash, name: JoinToken.verifiedServicePrefix + (try await host.tools.randomSecret(bytes: 5)),
+            secret: try await host.tools.randomSecret())
+        let new: Entry = (token, host.time.wallTime + lifetime)
+        let rows = (validTokens + [new]).map { entry -> JSON in
             ["token": .string("\(entry.token)"), "ends": .string(entry.ends.iso8601())]
         }
         try OwnedFile.write(host.layout.tokens, JSON.array(rows).text() + "\n", for: .owner)
         return new
     }
 
-    func revokeAll() throws(MachineFailure) { try OwnedFile.remove(host.layout.tokens) }
+    func revokeAll() throws(NodeError) { try OwnedFile.remove(host.layout.tokens) }
 }

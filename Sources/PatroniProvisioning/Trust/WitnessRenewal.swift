@@ -10,7 +10,7 @@ import SystemPackage
 struct WitnessRenewal {
     /// The minimum time between renewals. A renewal does not help if the signer's clock is behind, so it is not
     /// repeated immediately.
-    private static let pause = Duration.seconds(3600)
+    private static let minimumInterval = Duration.seconds(3600)
     private static let timeout = Duration.seconds(60)
 
     private let certificates: NodeCertificates
@@ -21,9 +21,9 @@ struct WitnessRenewal {
 
     /// Performs the next step, and returns true if it installed a new certificate. A witness that an earlier version
     /// set up holds the CA key, and deletes it only after a database node has signed a request.
-    mutating func advance(_ keys: MaintenanceKeys) async throws(MachineFailure) -> Bool {
+    mutating func advance(_ keys: MaintenanceKeys) async throws(NodeError) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
-        let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.pause } ?? true
+        let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.minimumInterval } ?? true
         guard isDue || CertificateAuthority(host: host).hasKey else { return false }
         guard let pending else {
             let request = try await SigningRequest(host.tools)
@@ -32,7 +32,7 @@ struct WitnessRenewal {
                     "openssl", "cms", "-sign", "-binary", "-nodetach", "-outform", "PEM", "-signer",
                     host.layout.memberIdentity.string,
                 ],
-                input: request.text)
+                input: request.pem)
             self.pending = (request, signed, host.time.now)
             try await keys.put(.request, name, signed)
             return false
@@ -42,7 +42,7 @@ struct WitnessRenewal {
         {
             self.pending = nil
             try await certificates.install(identity)
-            try OwnedFile.remove(host.layout.authorityKey)
+            try OwnedFile.remove(host.layout.caKey)
             lastRenewal = host.time.now
             try await keys.delete(.certificate, name)
             return true
@@ -51,7 +51,7 @@ struct WitnessRenewal {
         guard host.time.now - pending.since < Self.timeout else {
             // The next attempt makes a new request, in case this one was rejected because of a temporary fault.
             self.pending = nil
-            throw MachineFailure(
+            throw NodeError(
                 "no database node has signed the certificate request of witness \"\(name)\"; check that the database "
                     + "nodes run patroni-care, in this version or later")
         }
@@ -68,15 +68,15 @@ struct WitnessSigner {
     init(_ host: Host) { self.host = host }
 
     /// Signs the requests of current etcd members, and returns their names. A removed node gets no new certificate.
-    mutating func signRequests(_ keys: MaintenanceKeys, _ survey: EtcdSurvey) async throws(MachineFailure) -> [String] {
+    mutating func signRequests(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus) async throws(NodeError) -> [String] {
         let requests = try await keys.read(.request)
         var signed: [String] = []
-        for member in survey.members {
+        for member in etcdStatus.members {
             guard let request = requests[member.name], request != rejected[member.name] else { continue }
             let verified: (subject: CertificateSubject, request: String, expiry: WallTime?)
-            do throws(MachineFailure) { verified = try await verify(request, from: member) } catch {
+            do throws(NodeError) { verified = try await verify(request, from: member) } catch {
                 rejected[member.name] = request
-                throw MachineFailure("rejected the certificate request of \(JSON.string(member.name).text()): \(error)")
+                throw NodeError("rejected the certificate request of \(JSON.string(member.name).text()): \(error)")
             }
             let certificate = try await CertificateAuthority(host: host)
                 .sign(verified.request, for: verified.subject, replacing: verified.expiry)
@@ -87,11 +87,11 @@ struct WitnessSigner {
         return signed
     }
 
-    private func verify(_ signed: String, from member: EtcdSurvey.Member) async throws(MachineFailure)
+    private func verify(_ signed: String, from member: EtcdClusterStatus.Member) async throws(NodeError)
         -> (subject: CertificateSubject, request: String, expiry: WallTime?)
     {
         let subject = try CertificateSubject(name: member.name, address: member.address)
-        return try await host.withScratch { [host] scratch throws(MachineFailure) in
+        return try await host.withScratch { [host] scratch throws(NodeError) in
             let request = try await host.tools.run(
                 [
                     "openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer",
@@ -100,7 +100,7 @@ struct WitnessSigner {
                     + NodeCertificates.verification(name: member.name, address: member.address, host.layout),
                 input: signed)
             try await host.tools.run(["openssl", "req", "-config", "/dev/null", "-noout", "-verify"], input: request)
-            return (subject, request, CertificateLife(pem: try OwnedFile.read(scratch.appending("signer")))?.end)
+            return (subject, request, CertificateValidity(pem: try OwnedFile.read(scratch.appending("signer")))?.end)
         }
     }
 }

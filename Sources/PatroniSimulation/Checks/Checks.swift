@@ -7,20 +7,20 @@ import PatroniPorts
 import PatroniSupport
 
 /// Checks the invariants against the true state of the whole cluster, which no member can observe.
-struct Checks {
+struct InvariantChecker {
     private var seenPromotions = 0
     /// The promotion that created the latest timeline in the cluster's timeline history.
-    private var recorded: ModelWriter?
+    private var recordedWriter: ModelWriter?
     private var manualFailover: ManualFailover?
     private var identifier: SystemIdentifier?
     private var healedAt: Moment?
     private var convergedAt: Moment?
 
     /// When each member's agent last requested a promotion.
-    private var orders: [Int: Moment] = [:]
-    private var exposure: Exposure
-    private var standstill = Standstill()
-    private var clusterPromotion = ClusterPromotion()
+    private var promotionRequestTimes: [Int: Moment] = [:]
+    private var exposure: UnleasedPrimaryCheck
+    private var standstill = FrozenLeaderCheck()
+    private var clusterPromotion = ClusterPromotionCheck()
     /// The version of `/sync` when the cluster became a standby cluster.
     private var syncBeforeDemotion: KeyVersion?
     private var successors = TakeoverList.noSuccessors
@@ -32,37 +32,37 @@ struct Checks {
         var until: Moment?
     }
 
-    init(members: Int) { exposure = Exposure(members: members) }
+    init(members: Int) { exposure = UnleasedPrimaryCheck(members: members) }
 
     // MARK: Checks after every step
 
-    mutating func afterEvery(_ world: World) {
-        oneWriter(world)
-        promotions(world)
-        if let leader = standstill.look(world) {
-            world.violate(.givesWay, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
+    mutating func checkAfterStep(_ world: World) {
+        checkSingleWriter(world)
+        checkPromotions(world)
+        if let leader = standstill.overdueLeader(world) {
+            world.violate(.frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
         }
-        if let problem = clusterPromotion.look(world) { world.violate(.standbyLeader, problem) }
+        if let problem = clusterPromotion.check(world) { world.violate(.standbyLeader, problem) }
     }
 
     /// Invariant 1: at most one server accepts writes.
-    private mutating func oneWriter(_ world: World) {
-        let exposed = exposure.look(world)
-        var believers = 0
+    private mutating func checkSingleWriter(_ world: World) {
+        let exposed = exposure.overdueMembers(world)
+        var leaseHolders = 0
         var writers = 0
         var isSpared = false
         for index in world.members.indices where world.fleet.acceptsWrites(on: ServerID(index)) {
             let member = world.members[index]
             // A frozen server accepts no writes. It is checked again as soon as it resumes.
             if world.fleet[ServerID(index)].isFrozen { continue }
-            let isLeftAlone = isLeftAlone(member, world)
-            if !member.isPutDown, !isLeftAlone { writers += 1 }
-            if member.isSpared { isSpared = true }
+            let isUnsupervised = isUnsupervisedPrimary(member, world)
+            if !member.isKillPending, !isUnsupervised { writers += 1 }
+            if member.isFencingLifted { isSpared = true }
             // An agent stops writes shortly before its lease expires, because clocks drift by up to 1%.
-            if !isLeftAlone, let life = member.life,
-                life.lease.isValid(at: member.clock.local(world.now) + life.timings.ttl / 50)
+            if !isUnsupervised, let incarnation = member.incarnation,
+                incarnation.lease.isValid(at: member.clock.local(world.now) + incarnation.timings.ttl / 50)
             {
-                believers += 1
+                leaseHolders += 1
             }
         }
         guard writers > 1 else { return }
@@ -70,8 +70,8 @@ struct Checks {
             world.violate(
                 .oneWriter, "\(world.members[idle].name) goes on accepting writes beside another primary")
         }
-        if believers > 1 {
-            world.violate(.oneWriter, "\(believers) members accept writes and believe that they hold the leader key")
+        if leaseHolders > 1 {
+            world.violate(.oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
         } else if world.plan.hasFencer, !isSpared, !isPausedForSome(world) {
             let names = world.members.filter { world.fleet.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
             world.violate(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
@@ -82,45 +82,45 @@ struct Checks {
     /// expires. Replicas do not seal against such a leader, but they cannot tell the difference if it is also isolated
     /// within the same two seconds. It cannot acknowledge these writes, because its commits wait for synchronous
     /// standbys regardless of later decisions in the cluster. A new agent stops it, but needs a short time to do so.
-    private func isLeftAlone(_ member: SimulatedMember, _ world: World) -> Bool {
+    private func isUnsupervisedPrimary(_ member: SimulatedMember, _ world: World) -> Bool {
         let isAgentThere =
-            member.life.map { life in
-                !life.isFrozen && life.firstDecision.map { world.now > $0 + .seconds(2) } ?? false
+            member.incarnation.map { incarnation in
+                !incarnation.isFrozen && incarnation.firstDecision.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
         guard !isAgentThere, world.fleet.commitsWait(on: ServerID(member.index)) else { return false }
         // Without a fencer, nothing stops it after the lease has expired either.
-        return !world.plan.hasFencer || member.safeUntil.map { world.now < $0 } ?? false
+        return !world.plan.hasFencer || member.fencerDeadline.map { world.now < $0 } ?? false
     }
 
     /// Returns whether any member is in maintenance mode. Members observe its end at different times.
     private func isPausedForSome(_ world: World) -> Bool {
-        world.store.cluster.configuration?.values["pause"] == true
-            || world.members.contains { $0.life?.isPaused ?? $0.wasPaused }
+        world.dcs.cluster.configuration?.values["pause"] == true
+            || world.members.contains { $0.incarnation?.isPaused ?? $0.wasPaused }
     }
 
     /// Invariants 2 and 3: no acknowledged commit is lost, and the timeline history does not fork.
-    private mutating func promotions(_ world: World) {
+    private mutating func checkPromotions(_ world: World) {
         while seenPromotions < world.fleet.promotions.count {
             let promotion = world.fleet.promotions[seenPromotions]
             seenPromotions += 1
             guard promotion.server.index < world.members.count else { continue }
             world.statistics.promotions += 1
-            judge(promotion, world)
+            checkPromotion(promotion, world)
         }
-        if let mixing = world.fleet.mixings.first {
+        if let mixing = world.fleet.mixedWALEvents.first {
             let (standby, upstream) = (world.fleet[mixing.standby].name, world.fleet[mixing.upstream].name)
             world.violate(.noMixing, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
     }
 
-    private mutating func judge(_ promotion: ModelPromotion, _ world: World) {
+    private mutating func checkPromotion(_ promotion: ModelPromotion, _ world: World) {
         let name = world.members[promotion.server.index].name
-        world.trace.say(
+        world.trace.log(
             world.now, .member(promotion.server.index),
             "is a primary on timeline \(promotion.timeline) from \(promotion.position) on")
         // The promotion was requested while the member held the lease, and the server was frozen until another member
         // became the leader. Invariant 1 covers stopping it.
-        let ordered = orders.removeValue(forKey: promotion.server.index)
+        let ordered = promotionRequestTimes.removeValue(forKey: promotion.server.index)
         let isOvertaken = world.fleet.promotions.contains { other in
             guard let ordered, other.server != promotion.server else { return false }
             return other.at > ordered && other.at < promotion.at && other.server.index < world.members.count
@@ -131,14 +131,14 @@ struct Checks {
                 manual.member == promotion.server.index && manual.until.map { world.now < $0 } ?? true
             } ?? false
         if isManual {
-            world.fleet.giveUpWhatIsMissing(on: promotion.server)
+            world.fleet.abandonCommitsMissing(on: promotion.server)
             // The operator has chosen which timeline history is valid, even if the new primary fails before recording
             // it.
-            if let recorded, world.fleet[promotion.server].files?.log.holds(recorded) == false { self.recorded = nil }
+            if let recordedWriter, world.fleet[promotion.server].files?.log.contains(recordedWriter) == false { self.recordedWriter = nil }
         } else if !promotion.lost.isEmpty {
             world.violate(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lost)")
         }
-        if let recorded, let log = world.fleet[promotion.server].files?.log, !log.holds(recorded), !isManual {
+        if let recordedWriter, let log = world.fleet[promotion.server].files?.log, !log.contains(recordedWriter), !isManual {
             world.violate(.noForks, "\(name) leads on WAL that does not contain the recorded history")
         }
     }
@@ -148,29 +148,29 @@ struct Checks {
     /// When the current leader acquired the leader lock.
     var leaderSince: Moment? { clusterPromotion.leaderSince }
 
-    mutating func storeChanged(_ world: World, _ event: KeyEvent) {
+    mutating func dcsChanged(_ world: World, _ event: KeyEvent) {
         switch event.key {
-        case ClusterKey.sync: syncChanged(world, world.store.cluster.sync)
-        case ClusterKey.successors: successorsChanged(world, world.store.cluster)
+        case ClusterKey.sync: syncChanged(world, world.dcs.cluster.sync)
+        case ClusterKey.successors: successorsChanged(world, world.dcs.cluster)
         case ClusterKey.configuration:
-            modeChanged(world, world.store.cluster)
+            modeChanged(world, world.dcs.cluster)
             clusterPromotion.configurationChanged(world)
         case ClusterKey.leader:
-            clusterPromotion.leaderChanged(world, world.store.cluster.leader?.name)
+            clusterPromotion.leaderChanged(world, world.dcs.cluster.leader?.name)
             if let clone = world.members.last, clone.isSpare, !world.plan.keepsClone,
-                clone.name != world.store.cluster.leaderName
+                clone.name != world.dcs.cluster.leaderName
             {
                 world.after(.zero) { world.powerOffClone() }
             }
-        case ClusterKey.history: historyChanged(world, world.store.cluster)
-        case ClusterKey.initialize: initializeChanged(world, world.store.cluster.initialize)
-        case ClusterKey.failover: requestChanged(world, world.store.cluster.failover)
+        case ClusterKey.history: historyChanged(world, world.dcs.cluster)
+        case ClusterKey.initialize: initializeChanged(world, world.dcs.cluster.initialize)
+        case ClusterKey.failover: requestChanged(world, world.dcs.cluster.failover)
         default: break
         }
     }
 
     /// The lists in a restored DCS belong to an earlier leader, and the current one replaces them.
-    mutating func storeWasRestored() { successors = .noSuccessors }
+    mutating func dcsWasRestored() { successors = .noSuccessors }
 
     /// Acknowledged commits are guaranteed to survive as long as the sync key names a leader.
     private func syncChanged(_ world: World, _ sync: SyncState) {
@@ -180,9 +180,9 @@ struct Checks {
         if let manual = manualFailover, manual.until.map({ world.now < $0 }) ?? true,
             sync.leader == world.members[manual.member].name
         {
-            world.fleet.giveUpWhatIsMissing(on: ServerID(manual.member))
+            world.fleet.abandonCommitsMissing(on: ServerID(manual.member))
         }
-        isPromised(world, sync, world.store.cluster.configuration)
+        updateDurabilityGuarantee(world, sync, world.dcs.cluster.configuration)
         if let leader = sync.leader, sync.hasStandby(leader) {
             world.violate(.keys, "the sync key names \(leader) as leader and as standby")
         }
@@ -208,17 +208,17 @@ struct Checks {
     private mutating func modeChanged(_ world: World, _ cluster: Cluster) {
         world.fleet.advance(to: world.now)
         if world.standbyCluster != nil { syncBeforeDemotion = cluster.sync.version }
-        isPromised(world, cluster.sync, cluster.configuration)
+        updateDurabilityGuarantee(world, cluster.sync, cluster.configuration)
     }
 
-    private func isPromised(_ world: World, _ sync: SyncState, _ configuration: StoredConfiguration?) {
+    private func updateDurabilityGuarantee(_ world: World, _ sync: SyncState, _ configuration: StoredConfiguration?) {
         let mode = configuration?.values["synchronous_mode"]
         // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
         // A former primary that could not be stopped keeps writing, so only the next primary's commits are guaranteed.
         let isOutdated = sync.version != nil && sync.version == syncBeforeDemotion
-        world.fleet.isPromising = !sync.isEmpty && isOn && !isOutdated
-        if !world.fleet.isPromising { world.fleet.forgetPromises() }
+        world.fleet.guaranteesCommits = !sync.isEmpty && isOn && !isOutdated
+        if !world.fleet.guaranteesCommits { world.fleet.withdrawGuarantees() }
         if !isOutdated, let leader = sync.leader, let server = world.fleet.server(named: leader) {
             world.fleet.markSynchronous(server)
         }
@@ -232,7 +232,7 @@ struct Checks {
         }
         guard let leader = cluster.leader?.name, let server = world.fleet.server(named: leader) else { return }
         if let made = world.fleet.promotions.last(where: { $0.server == server && $0.timeline == history.current }) {
-            recorded = made.writer
+            recordedWriter = made.writer
         }
     }
 
@@ -244,91 +244,91 @@ struct Checks {
         identifier = found
     }
 
-    mutating func operatorFailsOver(to member: Int) { manualFailover = ManualFailover(member: member) }
+    mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(member: member) }
 
     private mutating func requestChanged(_ world: World, _ request: FailoverRequest?) {
         guard let manual = manualFailover, manual.until == nil else { return }
-        let stands = request?.isSwitchover == false && request?.candidate == world.members[manual.member].name
-        if !stands { manualFailover?.until = world.now + .seconds(300) }
+        let isPending = request?.isSwitchover == false && request?.candidate == world.members[manual.member].name
+        if !isPending { manualFailover?.until = world.now + .seconds(300) }
     }
 
     // MARK: Decisions
 
-    func decided(_ world: World, _ life: Incarnation, _ verdict: Verdict, _ turn: Turn) {
-        if case .act(.takeOver, _) = verdict.decision { boundedLoss(world, life, turn.observation) }
-        pause(world, verdict, turn)
+    func checkDecision(_ world: World, _ incarnation: Incarnation, _ verdict: Verdict, _ cycle: Cycle) {
+        if case .act(.takeOver, _) = verdict.decision { checkBoundedLoss(world, incarnation, cycle.observation) }
+        checkMaintenanceMode(world, verdict, cycle)
     }
 
     /// Invariant 10: an asynchronous replica that takes over early is no further behind than an elected one is allowed
     /// to be.
-    private func boundedLoss(_ world: World, _ life: Incarnation, _ seen: Observation) {
-        guard !seen.settings.isSynchronous, seen.settings.sealsAlways, case .cluster(let cluster) = seen.store,
-            let reported = cluster.status.position, let wal = world.fleet[ServerID(life.member)].files?.log,
+    private func checkBoundedLoss(_ world: World, _ incarnation: Incarnation, _ seen: Observation) {
+        guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover, case .cluster(let cluster) = seen.dcs,
+            let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.log,
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
         world.violate(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
     }
 
     /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
-    private func pause(_ world: World, _ verdict: Verdict, _ turn: Turn) {
-        guard turn.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
+    private func checkMaintenanceMode(_ world: World, _ verdict: Verdict, _ cycle: Cycle) {
+        guard cycle.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
         let request: FailoverRequest? =
-            if case .cluster(let cluster) = turn.observation.store { cluster.failover } else { nil }
+            if case .cluster(let cluster) = cycle.observation.dcs { cluster.failover } else { nil }
         let isAllowed =
             switch job {
-            case .promote: request?.candidate == turn.observation.me
+            case .promote: request?.candidate == cycle.observation.me
             case .demote(.graceful): true
             // Neither a promotion without the leader lock nor a suspended server is a primary that serves clients.
-            case .demote(.offline): turn.observation.hasPromotionRequest == true && !turn.observation.server.isPrimary
-            case .demote(.immediate), .demote(.immediateWithoutKey): turn.observation.suspendedSince != nil
+            case .demote(.offline): cycle.observation.hasPromotionRequest == true && !cycle.observation.server.isPrimary
+            case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.suspendedSince != nil
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
             // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
             // standby leader.
-            case .start(.standbyLeader): turn.memory.role == .demoted
-            case .start(.standby): turn.memory.role == .demoted || turn.memory.unfinishedCopy != nil
-            case .rewind: turn.memory.role == .demoted
+            case .start(.standbyLeader): cycle.memory.role == .demoted
+            case .start(.standby): cycle.memory.role == .demoted || cycle.memory.unstartedClone != nil
+            case .rewind: cycle.memory.role == .demoted
             case .follow(_, restart: false), .checkDivergence: true
             default: false
             }
         if !isAllowed {
-            world.violate(.pause, "\(turn.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
+            world.violate(.pause, "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
         }
     }
 
-    mutating func agentPromotes(_ world: World, _ life: Incarnation) { orders[life.member] = world.now }
+    mutating func recordPromotionRequest(_ world: World, _ incarnation: Incarnation) { promotionRequestTimes[incarnation.member] = world.now }
 
     /// Part of invariant 1: an agent suspends its primary because another member might be the leader, so it must not
     /// resume it without a lease.
-    func agentLetsGoOn(_ world: World, _ life: Incarnation) {
-        let member = world.members[life.member]
-        guard world.fleet.acceptsWrites(on: ServerID(life.member)), !life.isPaused,
-            !life.lease.isValid(at: member.clock.local(world.now))
+    func checkResume(_ world: World, _ incarnation: Incarnation) {
+        let member = world.members[incarnation.member]
+        guard world.fleet.acceptsWrites(on: ServerID(incarnation.member)), !incarnation.isPaused,
+            !incarnation.lease.isValid(at: member.clock.local(world.now))
         else { return }
         world.violate(.oneWriter, "\(member.name) lets its primary go on without the leader key")
     }
 
     // MARK: Recovery after the faults
 
-    mutating func healed(_ world: World) {
+    mutating func beginConvergenceChecks(_ world: World) {
         healedAt = world.now
-        watch(world)
+        scheduleConvergenceCheck(world)
     }
 
-    private func watch(_ world: World) {
+    private func scheduleConvergenceCheck(_ world: World) {
         world.after(.seconds(5)) {
-            world.checks.look(world)
-            world.checks.watch(world)
+            world.checks.checkConvergence(world)
+            world.checks.scheduleConvergenceCheck(world)
         }
     }
 
-    private mutating func look(_ world: World) {
-        let problem = Self.problem(world)
+    private mutating func checkConvergence(_ world: World) {
+        let problem = Self.healthProblem(world)
         if problem == nil {
             if convergedAt == nil, let healedAt {
                 convergedAt = world.now
-                world.statistics.longestHealing = max(world.statistics.longestHealing, world.now - healedAt)
+                world.statistics.longestRecovery = max(world.statistics.longestRecovery, world.now - healedAt)
             }
-            if let convergedAt, let enough = world.plan.enough, world.now - convergedAt >= enough {
+            if let convergedAt, let enough = world.plan.earlyExitAfter, world.now - convergedAt >= enough {
                 world.isOver = true
             }
         } else {
@@ -337,8 +337,8 @@ struct Checks {
     }
 
     /// Invariant 4: the cluster is healthy at the end.
-    func atTheEnd(_ world: World) {
-        guard convergedAt == nil, let problem = Self.problem(world) else { return }
+    func checkFinalState(_ world: World) {
+        guard convergedAt == nil, let problem = Self.healthProblem(world) else { return }
         world.violate(.healing, problem)
     }
 
@@ -358,26 +358,26 @@ struct Checks {
 
     /// Returns whether the member has WAL that the standby leader lacks while the source is an archive, with which no
     /// comparison is possible. The member then waits until the operator decides which data to keep.
-    private static func isBesideTheArchive(_ member: SimulatedMember, _ leader: ServerID, _ world: World) -> Bool {
+    private static func hasDivergedFromArchive(_ member: SimulatedMember, _ leader: ServerID, _ world: World) -> Bool {
         guard world.standbyCluster?.hasServer == false, let theirs = world.fleet[leader].files?.log,
             let own = world.fleet[ServerID(member.index)].files?.log
         else { return false }
-        return !own.isBeginning(of: theirs)
+        return !own.isPrefix(of: theirs)
     }
 
     /// Returns why the cluster is unhealthy, or nil if there is a leader and all other members replicate from it.
-    static func problem(_ world: World) -> String? {
+    static func healthProblem(_ world: World) -> String? {
         world.fleet.advance(to: world.now)
-        guard let leader = world.store.cluster.leader?.name, let primary = world.fleet.server(named: leader) else {
+        guard let leader = world.dcs.cluster.leader?.name, let primary = world.fleet.server(named: leader) else {
             return "nobody holds the leader key"
         }
         if let problem = problem(with: primary, called: leader, world) { return problem }
         for member in world.members where ServerID(member.index) != primary && !member.isSpare {
-            guard member.life != nil else { return "\(member.name)'s agent has ended" }
+            guard member.incarnation != nil else { return "\(member.name)'s agent has ended" }
             guard case .running(let server) = world.fleet.status(of: ServerID(member.index)),
                 let standby = server.standby
             else { return "\(member.name) is no running standby: \(world.fleet[ServerID(member.index)].phase)" }
-            if isBesideTheArchive(member, primary, world) { continue }
+            if hasDivergedFromArchive(member, primary, world) { continue }
             guard standby.isStreaming else {
                 return "\(member.name) does not stream: \(server.timeline.map { "timeline \($0)" } ?? "")"
             }

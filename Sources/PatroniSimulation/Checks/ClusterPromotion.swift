@@ -8,46 +8,46 @@ import PatroniSupport
 /// to another member. It is also skipped if the lock expires before the leader's next HA cycle because it has not been
 /// renewed for a long time, or if the leader's timeline is older than the cluster's was before it became a standby
 /// cluster and no other site has the newer one.
-struct ClusterPromotion {
+struct ClusterPromotionCheck {
     private var isStandbyCluster = false
-    private var leads: (name: MemberName, since: Moment)?
+    private var currentLeader: (name: MemberName, since: Moment)?
     /// The standby leader that must become the primary.
     private var expected: (member: Int, since: Moment)?
 
     /// After this time, a member is certain to have noticed that it is the leader.
-    private static let settled: Duration = .seconds(15)
+    private static let settlingTime: Duration = .seconds(15)
     /// The longest `loop_wait` that a generated plan uses.
-    private static let turn: Duration = .seconds(10)
+    private static let longestLoopWait: Duration = .seconds(10)
     /// The time allowed for a few HA cycles and the longest promotion, measured from the end of a long replay.
-    private static let patience: Duration = .seconds(60)
+    private static let timeout: Duration = .seconds(60)
 
-    var leaderSince: Moment? { leads?.since }
+    var leaderSince: Moment? { currentLeader?.since }
 
     mutating func leaderChanged(_ world: World, _ leader: MemberName?) {
-        leads = leader.map { ($0, world.now) }
+        currentLeader = leader.map { ($0, world.now) }
     }
 
     mutating func configurationChanged(_ world: World) {
         let was = isStandbyCluster
         isStandbyCluster = world.standbyCluster != nil
         expected = nil
-        guard was, !isStandbyCluster, let leads, world.now - leads.since > Self.settled,
-            let member = world.members.first(where: { $0.name == leads.name }), isUndisturbed(member, world),
+        guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.settlingTime,
+            let member = world.members.first(where: { $0.name == currentLeader.name }), isUndisturbed(member, world),
             // After a reboot the agent has no lease, and it lets the lock in its name expire.
-            member.life?.lease != Lease.none, keepsKeyUntilNextTurn(world), !isBehindHistory(member, world)
+            member.incarnation?.lease != Lease.none, keepsKeyUntilNextCycle(world), !isBehindHistory(member, world)
         else { return }
         expected = (member.index, world.now)
     }
 
     /// Returns a description of the violation, if there is one.
-    mutating func look(_ world: World) -> String? {
+    mutating func check(_ world: World) -> String? {
         guard let (index, since) = expected else { return nil }
         let member = world.members[index]
         guard isUndisturbed(member, world) else {
             expected = nil
             return nil
         }
-        if world.store.cluster.leader?.name != member.name {
+        if world.dcs.cluster.leader?.name != member.name {
             return "\(member.name) led the standby cluster, and gave its key away when that was promoted"
         }
         if world.fleet.acceptsWrites(on: ServerID(index)) { expected = nil }
@@ -55,25 +55,25 @@ struct ClusterPromotion {
             expected = (index, replayed)
             return nil
         }
-        return world.now - since > Self.patience
+        return world.now - since > Self.timeout
             ? "\(member.name) led the standby cluster, and is no primary a minute after that was promoted" : nil
     }
 
-    private func keepsKeyUntilNextTurn(_ world: World) -> Bool {
-        world.store.expiry(of: ClusterKey.leader).map { $0 - world.now >= Self.turn } ?? false
+    private func keepsKeyUntilNextCycle(_ world: World) -> Bool {
+        world.dcs.expiry(of: ClusterKey.leader).map { $0 - world.now >= Self.longestLoopWait } ?? false
     }
 
     private func isBehindHistory(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let recorded = world.store.cluster.timeline, let log = world.fleet[ServerID(member.index)].files?.log
+        guard let recorded = world.dcs.cluster.timeline, let log = world.fleet[ServerID(member.index)].files?.log
         else { return false }
         return log.timeline < recorded
     }
 
     private func isUndisturbed(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let life = member.life, !life.isDead, !life.isFrozen, !life.isPaused, !life.isAskedToEnd,
-            life.operatorJobs == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isSound,
-            !world.storeTrouble.isTroubled, world.store.cluster.failover == nil,
-            world.store.cluster.configuration?.values["pause"] != true
+        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
+            life.operatorJobs == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
+            !world.dcsFaults.isAnyActive, world.dcs.cluster.failover == nil,
+            world.dcs.cluster.configuration?.values["pause"] != true
         else { return false }
         switch world.fleet[ServerID(member.index)].phase {
         case .standby, .promoting, .primary: return !world.fleet[ServerID(member.index)].isFrozen

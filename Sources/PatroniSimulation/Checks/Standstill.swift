@@ -6,18 +6,18 @@ import PatroniPorts
 import PatroniSupport
 
 /// Such a leader does not endanger data, but its cluster accepts no writes.
-struct Standstill {
+struct FrozenLeaderCheck {
     /// The leader whose PostgreSQL is frozen, and when that was first observed.
     private var since: (member: Int, at: Moment)?
 
     /// The time for a status query, a kill and a few HA cycles, in addition to the half `ttl` after which the leader
     /// steps down.
-    static let patience: Duration = .seconds(60)
+    static let timeout: Duration = .seconds(60)
 
     /// Returns the leader if it has had enough time to step down.
-    mutating func look(_ world: World) -> MemberName? {
-        guard let member = world.members.first(where: { $0.reasonsOfServerToBeFrozen > 0 }),
-            isStandstill(member, world), isElseWell(member, world), hasSuccessor(member, world)
+    mutating func overdueLeader(_ world: World) -> MemberName? {
+        guard let member = world.members.first(where: { $0.serverFreezeCount > 0 }),
+            isFrozenLeader(member, world), isOtherwiseHealthy(member, world), hasSuccessor(member, world)
         else {
             since = nil
             return nil
@@ -26,34 +26,34 @@ struct Standstill {
             since = (member.index, world.now)
             return nil
         }
-        let ttl = world.members[member.index].life?.timings.ttl ?? .seconds(30)
-        return world.now - since.at > ttl / 2 + Self.patience ? member.name : nil
+        let ttl = world.members[member.index].incarnation?.timings.ttl ?? .seconds(30)
+        return world.now - since.at > ttl / 2 + Self.timeout ? member.name : nil
     }
 
-    private func isStandstill(_ member: SimulatedMember, _ world: World) -> Bool {
+    private func isFrozenLeader(_ member: SimulatedMember, _ world: World) -> Bool {
         let server = world.fleet[ServerID(member.index)]
-        return server.isFrozen && server.phase == .primary && world.store.cluster.leader?.name == member.name
+        return server.isFrozen && server.phase == .primary && world.dcs.cluster.leader?.name == member.name
     }
 
     /// Returns whether all members can reach each other and nothing else is frozen.
-    private func isElseWell(_ leader: SimulatedMember, _ world: World) -> Bool {
-        guard !world.storeTrouble.isTroubled, world.network.isSound else { return false }
+    private func isOtherwiseHealthy(_ leader: SimulatedMember, _ world: World) -> Bool {
+        guard !world.dcsFaults.isAnyActive, world.network.isHealthy else { return false }
         return world.members.allSatisfy { member in
             if member.isSpare { return true }
-            guard let life = member.life, !life.isDead, !life.isFrozen, !life.isPaused, !life.isAskedToEnd,
+            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
                 // An operator's request, such as a restart, waits for the server.
                 life.operatorJobs == 0,
                 !member.isDiskStalled
             else {
                 return false
             }
-            return member.index == leader.index || member.reasonsOfServerToBeFrozen == 0
+            return member.index == leader.index || member.serverFreezeCount == 0
         }
     }
 
     /// Returns whether another member is eligible for promotion and is within the allowed replication lag.
     private func hasSuccessor(_ leader: SimulatedMember, _ world: World) -> Bool {
-        let cluster = world.store.cluster
+        let cluster = world.dcs.cluster
         guard let last = world.fleet[ServerID(leader.index)].files?.log else { return false }
         let allowed =
             cluster.configuration?.values["maximum_lag_on_failover"]?.int.map(ByteCount.init)

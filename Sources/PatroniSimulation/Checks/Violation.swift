@@ -8,7 +8,7 @@ enum Invariant: Int, CaseIterable {
     case healing
     case pause
     case keys
-    case givesWay
+    case frozenLeaderStepsDown
     case standbyLeader
     case noMixing
     case boundedLoss

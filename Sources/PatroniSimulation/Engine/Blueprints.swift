@@ -6,13 +6,13 @@ import PatroniSupport
 import SystemPackage
 
 /// Parsing and validating a configuration takes longer than simulating a minute.
-final class Blueprints {
-    private var keepers: [String: ConfigurationKeeper] = [:]
+final class SimulatedConfigurationCache {
+    private var layeredByKey: [String: LayeredConfiguration] = [:]
     /// The members' local configurations without dynamic settings, keyed by content. There are only a few distinct
     /// ones.
     private var files: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
-    private let place = ProcessPlace(home: "/nowhere", workingDirectory: "/nowhere")
+    private let place = PathContext(home: "/nowhere", workingDirectory: "/nowhere")
 
     func tree(_ plan: HistoryPlan, _ member: Int, tags: JSONObject) -> JSONObject {
         let name = SimulatedMember.name(member).text
@@ -33,16 +33,16 @@ final class Blueprints {
     }
 
     /// `copy` is the copy of the dynamic configuration in the data directory.
-    func keeper(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> ConfigurationKeeper? {
+    func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration? {
         let key = "\(member) \(plan.dynamic.text()) \(tags.text()) \(copy?.text() ?? "")"
-        if let known = keepers[key] { return known }
+        if let known = layeredByKey[key] { return known }
         let loaded = LocalConfiguration(values: tree(plan, member, tags: tags))
-        let made = try? ConfigurationKeeper(
+        let made = try? LayeredConfiguration(
             loader: loader, loaded: loaded, at: place,
             alone: file(plan, member, tags, loaded.values),
             findCopy: { _ in copy })
-        if keepers.count > 2000 { keepers = [:] }
-        keepers[key] = made
+        if layeredByKey.count > 2000 { layeredByKey = [:] }
+        layeredByKey[key] = made
         return made
     }
 
@@ -58,8 +58,8 @@ final class Blueprints {
 }
 
 extension World {
-    func keeper(of index: Int) -> ConfigurationKeeper? {
-        blueprints.keeper(
-            plan, members[index].configuredAs, tags: members[index].tags, copy: members[index].rememberedConfiguration)
+    func configuration(of index: Int) -> LayeredConfiguration? {
+        configurations.configuration(
+            plan, members[index].configuredAs, tags: members[index].tags, copy: members[index].savedConfiguration)
     }
 }

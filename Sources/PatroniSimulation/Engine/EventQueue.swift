@@ -8,21 +8,21 @@ struct EventQueue {
     private struct Event {
         var at: Moment
         var number: Int
-        var place: Int
+        var slot: Int
 
         func isBefore(_ other: Event) -> Bool { at == other.at ? number < other.number : at < other.at }
     }
 
     private var heap: [Event] = []
     private var actions: [(() -> Void)?] = []
-    private var free: [Int] = []
-    private var planned = 0
+    private var freeSlots: [Int] = []
+    private var scheduledCount = 0
 
     var next: Moment? { heap.first?.at }
 
     mutating func add(at moment: Moment, _ action: @escaping () -> Void) {
-        planned += 1
-        let event = Event(at: moment, number: planned, place: keep(action))
+        scheduledCount += 1
+        let event = Event(at: moment, number: scheduledCount, slot: allocateSlot(action))
         var child = heap.count
         heap.append(event)
         while child > 0 {
@@ -34,8 +34,8 @@ struct EventQueue {
         heap[child] = event
     }
 
-    private mutating func keep(_ action: @escaping () -> Void) -> Int {
-        guard let place = free.popLast() else {
+    private mutating func allocateSlot(_ action: @escaping () -> Void) -> Int {
+        guard let place = freeSlots.popLast() else {
             actions.append(action)
             return actions.count - 1
         }
@@ -43,16 +43,16 @@ struct EventQueue {
         return place
     }
 
-    mutating func take() -> (at: Moment, action: () -> Void)? {
-        guard let first = heap.first, let action = actions[first.place] else { return nil }
-        actions[first.place] = nil
-        free.append(first.place)
+    mutating func popFirst() -> (at: Moment, action: () -> Void)? {
+        guard let first = heap.first, let action = actions[first.slot] else { return nil }
+        actions[first.slot] = nil
+        freeSlots.append(first.slot)
         let last = heap.removeLast()
-        if !heap.isEmpty { sink(last) }
+        if !heap.isEmpty { siftDown(last) }
         return (first.at, action)
     }
 
-    private mutating func sink(_ event: Event) {
+    private mutating func siftDown(_ event: Event) {
         var place = 0
         while true {
             var child = 2 * place + 1
@@ -68,6 +68,6 @@ struct EventQueue {
     mutating func removeAll() {
         heap = []
         actions = []
-        free = []
+        freeSlots = []
     }
 }

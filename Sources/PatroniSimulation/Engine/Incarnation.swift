@@ -17,21 +17,21 @@ final class Incarnation {
     var isDead = false
     var isFrozen = false
     /// The deliveries that are deferred until the incarnation thaws.
-    private var held: [() -> Void] = []
-    private var tickets = TicketBox()
+    private var deferredDeliveries: [() -> Void] = []
+    private var tickets = TicketTable()
     /// The current time as seen by a dead agent.
-    var ghostNow = Moment(nanoseconds: 0)
-    var ghostSteps = 0
+    var timeAfterDeath = Moment(nanoseconds: 0)
+    var stepsAfterDeath = 0
     let exits: AsyncStream<Void>
-    let exited: AsyncStream<Void>.Continuation
+    let exitContinuation: AsyncStream<Void>.Continuation
     /// The DCS server that this agent uses.
-    var link: StoreLink
+    var link: DCSLink
     /// The agent's watch on the DCS.
     var stream = SimulatedStream()
     /// The timings that the agent's DCS client uses.
-    var timings = StoreTimings()
+    var timings = DCSTimings()
     /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
-    private var store: (any ConfigurationStore)?
+    private var dcs: (any DCSClient)?
     /// The lease that the agent considers valid, on its own clock.
     var lease = Lease.none
     /// Whether the agent last observed the cluster in maintenance mode.
@@ -39,10 +39,10 @@ final class Incarnation {
     /// The time of the agent's first decision, by which it had determined whether a server was running.
     var firstDecision: Moment?
     /// Whether the operator is stopping the agent.
-    var isAskedToEnd = false
+    var isShutdownRequested = false
     /// Whether the agent has set `synchronous_standby_names` or read it from a running server. Until then, a start
     /// writes the operator's configured value.
-    var knowsNames = false
+    var hasSynchronousNames = false
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
     /// The number of operator requests that this agent is executing.
@@ -51,32 +51,32 @@ final class Incarnation {
     init(number: Int, member: Int) {
         self.number = number
         self.member = member
-        link = StoreLink(member: member)
-        (exits, exited) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        link = DCSLink(member: member)
+        (exits, exitContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
     func use(_ agent: Agent) { self.agent = agent }
-    func use(_ store: any ConfigurationStore) { self.store = store }
-    func forget() { (agent, store) = (nil, nil) }
+    func use(_ dcs: any DCSClient) { self.dcs = dcs }
+    func releaseAgent() { (agent, dcs) = (nil, nil) }
 
     // MARK: Tickets
 
-    func newNumber() -> Int { tickets.newNumber() }
+    func allocateTicketNumber() -> Int { tickets.newNumber() }
 
-    func issue(_ number: Int, _ ticket: any GivenUp) { tickets.put(ticket, number) }
+    func issue(_ number: Int, _ ticket: any AbandonableWait) { tickets.put(ticket, number) }
 
     /// Removes and returns a ticket, or returns nil if it was already completed or abandoned.
-    func redeem(_ number: Int) -> (any GivenUp)? { tickets.take(number) }
+    func redeem(_ number: Int) -> (any AbandonableWait)? { tickets.take(number) }
 
     /// Runs the action immediately, or when a frozen incarnation thaws.
     func deliver(_ action: @escaping () -> Void) {
-        if isFrozen { held.append(action) } else { action() }
+        if isFrozen { deferredDeliveries.append(action) } else { action() }
     }
 
     func thaw() {
         isFrozen = false
-        let waiting = held
-        held = []
+        let waiting = deferredDeliveries
+        deferredDeliveries = []
         for action in waiting { action() }
     }
 
@@ -84,23 +84,23 @@ final class Incarnation {
     func die(at now: Moment) {
         isDead = true
         isFrozen = false
-        held = []
-        ghostNow = now
-        exited.finish()
-        for ticket in tickets.takeAll() { ticket.giveUp() }
-        if let store { Task { @Sendable in await store.close() } }
+        deferredDeliveries = []
+        timeAfterDeath = now
+        exitContinuation.finish()
+        for ticket in tickets.takeAll() { ticket.abandon() }
+        if let dcs { Task { @Sendable in await dcs.close() } }
     }
 }
 
 /// A wait that can be ended without a result.
-protocol GivenUp {
-    func giveUp()
+protocol AbandonableWait {
+    func abandon()
 }
 
 /// The open tickets. Slots are reused, but ticket numbers always increase, so that a late result never reaches another
 /// ticket.
-private struct TicketBox {
-    private var places: [(number: Int, ticket: (any GivenUp)?)] = []
+private struct TicketTable {
+    private var slots: [(number: Int, ticket: (any AbandonableWait)?)] = []
     private var free: [Int] = []
     private var issued = 0
 
@@ -109,42 +109,42 @@ private struct TicketBox {
     private static func place(_ number: Int) -> Int { number & (1 << placeBits - 1) }
 
     mutating func newNumber() -> Int {
-        let place = free.popLast() ?? places.count
+        let place = free.popLast() ?? slots.count
         issued += 1
         let number = issued << Self.placeBits | place
-        if place < places.count { places[place].number = number } else { places.append((number, nil)) }
+        if place < slots.count { slots[place].number = number } else { slots.append((number, nil)) }
         return number
     }
 
-    mutating func put(_ ticket: any GivenUp, _ number: Int) { places[Self.place(number)].ticket = ticket }
+    mutating func put(_ ticket: any AbandonableWait, _ number: Int) { slots[Self.place(number)].ticket = ticket }
 
-    mutating func take(_ number: Int) -> (any GivenUp)? {
+    mutating func take(_ number: Int) -> (any AbandonableWait)? {
         let place = Self.place(number)
-        guard places[place].number == number, let ticket = places[place].ticket.take() else { return nil }
+        guard slots[place].number == number, let ticket = slots[place].ticket.take() else { return nil }
         free.append(place)
         return ticket
     }
 
     /// Removes and returns all tickets in the order in which they were issued.
-    mutating func takeAll() -> [any GivenUp] {
-        let open = places.sorted { $0.number < $1.number }
-        for place in places.indices { _ = take(places[place].number) }
+    mutating func takeAll() -> [any AbandonableWait] {
+        let open = slots.sorted { $0.number < $1.number }
+        for place in slots.indices { _ = take(slots[place].number) }
         return open.compactMap(\.ticket)
     }
 }
 
 /// An alarm that fires unless it is cancelled.
-struct SimulatedAlarm: GivenUp {
+struct SimulatedAlarm: AbandonableWait {
     let ring: @Sendable () -> Void
 
-    func giveUp() { ring() }
+    func abandon() { ring() }
 }
 
 /// One suspended wait of an agent.
-struct Ticket<Value: Sendable>: GivenUp {
+struct Ticket<Value: Sendable>: AbandonableWait {
     let continuation: UnsafeContinuation<Value, Never>
     /// The result that a dead agent receives.
-    let otherwise: Value
+    let fallback: Value
 
-    func giveUp() { continuation.resume(returning: otherwise) }
+    func abandon() { continuation.resume(returning: fallback) }
 }

@@ -7,7 +7,7 @@ struct RandomSource: RandomNumberGenerator {
     private var state: UInt64
     /// If true, every draw returns a typical value, so that two runs of a scenario differ only where their decisions
     /// differ.
-    var isSteady = false
+    var usesTypicalValues = false
 
     init(seed: UInt64) { state = seed }
 
@@ -22,17 +22,17 @@ struct RandomSource: RandomNumberGenerator {
     /// Returns an independent generator. Drawing from it does not affect this one.
     mutating func fork() -> RandomSource {
         var other = RandomSource(seed: next())
-        other.isSteady = isSteady
+        other.usesTypicalValues = usesTypicalValues
         return other
     }
 
-    mutating func below(_ limit: Int) -> Int { isSteady ? limit / 2 : Int(next() % UInt64(max(1, limit))) }
+    mutating func below(_ limit: Int) -> Int { usesTypicalValues ? limit / 2 : Int(next() % UInt64(max(1, limit))) }
     mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
     mutating func pick<Element>(_ elements: [Element]) -> Element { elements[below(elements.count)] }
 
     mutating func duration(_ range: ClosedRange<Duration>) -> Duration {
         let (low, high) = (range.lowerBound.inNanoseconds, range.upperBound.inNanoseconds)
-        if isSteady { return .nanoseconds((low + high) / 2) }
+        if usesTypicalValues { return .nanoseconds((low + high) / 2) }
         return .nanoseconds(low + Int64(next() % UInt64(high - low + 1)))
     }
 }

@@ -17,59 +17,59 @@ struct SimulatedMember {
     var clock: MemberClock
     var tags: JSONObject
     /// The copy of the dynamic configuration in the data directory.
-    var rememberedConfiguration: JSONObject?
+    var savedConfiguration: JSONObject?
     /// The promise not to follow an old leader, as stored in the data directory.
     var seal: Seal?
     /// Whether the cluster has had other members, as stored in the data directory.
     var hasHadOthers = false
     /// The lease that the previous agent persisted for the next one.
-    var leaseNote: LeaseNote?
+    var leaseNote: PersistedLease?
     /// The number of active faults that make PostgreSQL reject the agent's credentials.
-    var reasonsToRefuse = 0
+    var loginFaultCount = 0
     /// How long WAL replay takes before the next promotion completes.
-    var replayTakes: Duration = .zero
+    var replayDuration: Duration = .zero
     /// When the replay of the current promotion finishes.
     var replayEnds: Moment?
     /// The running agent.
-    var life: Incarnation?
+    var incarnation: Incarnation?
     /// False after the operator has stopped the agent.
-    var isWanted = true
+    var isAgentEnabled = true
     // Faults can overlap, so they are counted.
-    var reasonsToBeDown = 0
-    var reasonsToBeFrozen = 0
-    var reasonsOfServerToBeFrozen = 0
+    var agentDownCount = 0
+    var agentFreezeCount = 0
+    var serverFreezeCount = 0
     /// The number of faults that freeze only the server's processes. `killedWhileFrozen` counts those that ended
     /// because the processes were killed.
-    var reasonsOfProcessesToBeFrozen = 0
+    var processFreezeCount = 0
     var killedWhileFrozen = 0
-    var reasonsOfDiskToStall = 0
+    var diskStallCount = 0
     /// Whether PostgreSQL has been killed while its processes are still blocked on the disk.
-    var isPutDown = false
+    var isKillPending = false
     /// The fencer's deadline.
-    var safeUntil: Moment?
+    var fencerDeadline: Moment?
     /// Whether the fencer's deadline was lifted in maintenance mode, with neither a new lease nor a fencing since.
-    var isSpared = false
+    var isFencingLifted = false
     /// Whether the agent has suspended the PostgreSQL processes.
-    var isHeld = false
+    var isSuspended = false
     /// When the agent is due to suspend PostgreSQL, as reported to the fencer.
-    var heldFrom: Moment?
+    var suspensionDueAt: Moment?
     /// Whether the fencer has killed the postmaster but not its sessions. Only a mutation causes this.
-    var isHalfStruck = false
+    var isPartiallyFenced = false
     /// Whether the member's last agent had observed maintenance mode.
     var wasPaused = false
     /// The ID of the base backup that is running in the data directory.
-    var copy: Int?
+    var baseBackupID: Int?
     /// The incarnation that started the base backup.
-    var copier: Int?
+    var baseBackupOwner: Int?
     var lastRule = ""
 
     /// Whether the disk is stalled, so that operations on it do not complete.
-    var isDiskStalled: Bool { reasonsOfDiskToStall > 0 }
+    var isDiskStalled: Bool { diskStallCount > 0 }
 
     init(_ index: Int, _ plan: HistoryPlan.MemberPlan) {
         self.index = index
         configuredAs = index
-        (isSpare, isWanted) = (plan.isSpare, !plan.isSpare)
+        (isSpare, isAgentEnabled) = (plan.isSpare, !plan.isSpare)
         clock = plan.clock
         tags = plan.tags
     }

@@ -3,7 +3,7 @@
 struct Statistics {
     var histories = 0
     var simulated: Duration = .zero
-    var turns = 0
+    var cycles = 0
     var events = 0
     var jobs = 0
     var faults = 0
@@ -14,12 +14,12 @@ struct Statistics {
     var promotions = 0
     var hash: UInt64 = 0
     /// The longest time from the end of all faults until the cluster had a leader that all other members followed.
-    var longestHealing: Duration = .zero
+    var longestRecovery: Duration = .zero
 
     mutating func add(_ other: Statistics) {
         histories += other.histories
         simulated += other.simulated
-        turns += other.turns
+        cycles += other.cycles
         events += other.events
         jobs += other.jobs
         faults += other.faults
@@ -29,6 +29,6 @@ struct Statistics {
         fencings += other.fencings
         promotions += other.promotions
         hash ^= other.hash
-        longestHealing = max(longestHealing, other.longestHealing)
+        longestRecovery = max(longestRecovery, other.longestRecovery)
     }
 }

@@ -3,9 +3,9 @@
 import PatroniSupport
 
 /// The source of a trace line.
-enum Actor: Hashable {
+enum TraceSource: Hashable {
     case member(Int)
-    case store
+    case dcs
     case fault
     case operatorCommand
     case world
@@ -13,7 +13,7 @@ enum Actor: Hashable {
     fileprivate var number: UInt64 {
         switch self {
         case .member(let index): UInt64(index)
-        case .store: 100
+        case .dcs: 100
         case .fault: 101
         case .operatorCommand: 102
         case .world: 103
@@ -25,18 +25,18 @@ struct Trace {
     /// The hash of all events. It is the same for every run of a seed.
     private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
     /// Receives the readable log. If nil, no text is generated.
-    var tell: ((Moment, Actor, String) -> Void)?
+    var output: ((Moment, TraceSource, String) -> Void)?
 
     private mutating func mix(_ value: UInt64) { hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29) }
 
     /// Adds an event to the hash.
-    mutating func note(_ at: Moment, _ actor: Actor, _ what: StaticString, _ value: Int = 0) {
+    mutating func record(_ at: Moment, _ actor: TraceSource, _ what: StaticString, _ value: Int = 0) {
         mix(UInt64(bitPattern: at.nanoseconds) &+ actor.number)
         mix(UInt64(UInt(bitPattern: value)))
         what.withUTF8Buffer { text in for byte in text { mix(UInt64(byte)) } }
     }
 
-    mutating func note(_ at: Moment, _ actor: Actor, named name: String) {
+    mutating func record(_ at: Moment, _ actor: TraceSource, named name: String) {
         mix(UInt64(bitPattern: at.nanoseconds) &+ actor.number)
         var bytes: UInt64 = 0
         for byte in name.utf8 { bytes = bytes &* 31 &+ UInt64(byte) }
@@ -44,7 +44,7 @@ struct Trace {
     }
 
     /// Adds a line to the readable log. It does not affect the hash.
-    func say(_ at: Moment, _ actor: Actor, _ text: @autoclosure () -> String) {
-        if let tell { tell(at, actor, text()) }
+    func log(_ at: Moment, _ actor: TraceSource, _ text: @autoclosure () -> String) {
+        if let output { output(at, actor, text()) }
     }
 }

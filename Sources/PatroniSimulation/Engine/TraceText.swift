@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniLoop
 
-extension Question {
+extension FactRequest {
     var traceText: String {
         switch self {
         case .statusOfPeers: "statusOfPeers"
@@ -12,19 +12,19 @@ extension Question {
         case .upstream(.nobody): "upstream(FollowTarget.nobody)"
         case .upstream(.member(let name)): "upstream(FollowTarget.member(\(name)))"
         case .upstream(.remote): "upstream(FollowTarget.remote)"
-        case .whoHears(let leader, let members): "whoHears(\(leader), \(members))"
+        case .leaderReachability(let leader, let members): "whoHears(\(leader), \(members))"
         case .liveness: "liveness"
         }
     }
 }
 
-extension FailsafeReply.Answer {
+extension FailsafeReply.Response {
     var traceText: String {
         switch self {
         case .accepted(let lsn, for: let duration):
             "accepted(\(lsn.debugDescription), for: \(duration.debugDescription))"
         case .refused(let reason): "refused(\(reason.debugDescription))"
-        case .silent(let reason): "silent(\(reason.debugDescription))"
+        case .unreachable(let reason): "silent(\(reason.debugDescription))"
         }
     }
 }
@@ -32,7 +32,7 @@ extension FailsafeReply.Answer {
 extension FailsafeRefusal {
     var traceText: String {
         switch self {
-        case .leadsItself: "leadsItself"
+        case .selfIsLeader: "leadsItself"
         case .otherLeader(let name): "otherLeader(\(name))"
         }
     }

@@ -8,22 +8,22 @@ import Synchronization
 
 extension World {
     /// Opens a DCS client for a member. An earlier client of the same member dies without closing its session.
-    func openStore(_ member: Int, ttl: Duration, loopWait: Duration) -> PathStore {
-        if let earlier = members[member].life { earlier.die(at: now) }
-        let life = Incarnation(number: lives.count, member: member)
-        lives.append(life)
-        members[member].life = life
-        return makeStore(life, StoreTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
+    func openDCS(_ member: Int, ttl: Duration, loopWait: Duration) -> PathDCS {
+        if let earlier = members[member].incarnation { earlier.die(at: now) }
+        let incarnation = Incarnation(number: incarnations.count, member: member)
+        incarnations.append(incarnation)
+        members[member].incarnation = incarnation
+        return makeDCS(incarnation, DCSTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
     }
 
-    func makeStore(_ life: Incarnation, _ timings: StoreTimings) -> PathStore {
-        life.timings = timings
+    func makeDCS(_ incarnation: Incarnation, _ timings: DCSTimings) -> PathDCS {
+        incarnation.timings = timings
         let keys = LeasedKeys(
-            SimulatedKeys(world: self, life: life.number), timings: timings,
-            time: SimulatedTime(world: self, life: life.number), logger: logger(life.member))
-        let store = PathStore(keys, member: members[life.member].name)
-        life.use(store)
-        return store
+            SimulatedKeyServer(world: self, incarnationID: incarnation.number), timings: timings,
+            time: SimulatedTime(world: self, incarnationID: incarnation.number), logger: logger(incarnation.member))
+        let dcs = PathDCS(keys, member: members[incarnation.member].name)
+        incarnation.use(dcs)
+        return dcs
     }
 
     /// Runs `work` on the calling thread and processes events until it finishes. Returns nil if it waits for an event
@@ -42,7 +42,7 @@ extension World {
     }
 
     /// Advances the simulation by `time`.
-    func pass(_ time: Duration) {
+    func advanceTime(_ time: Duration) {
         csimulation_enter()
         defer { csimulation_leave() }
         let end = now + time

@@ -5,18 +5,18 @@ import PatroniClusterModel
 extension World {
     func startTime(afterCrash isCrashed: Bool) -> Duration {
         // One crash recovery in ten takes a long time.
-        if isCrashed, chance.chance(10) { return chance.duration(.seconds(10)...(.seconds(60))) }
-        return chance.duration(.milliseconds(100)...(isCrashed ? .seconds(4) : .seconds(1)))
+        if isCrashed, random.chance(10) { return random.duration(.seconds(10)...(.seconds(60))) }
+        return random.duration(.milliseconds(100)...(isCrashed ? .seconds(4) : .seconds(1)))
     }
 
     func stopTime() -> Duration {
-        chance.chance(10)
-            ? chance.duration(.seconds(2)...(.seconds(20))) : chance.duration(.milliseconds(20)...(.seconds(1)))
+        random.chance(10)
+            ? random.duration(.seconds(2)...(.seconds(20))) : random.duration(.milliseconds(20)...(.seconds(1)))
     }
 
     func promotionTime() -> Duration {
-        chance.chance(8)
-            ? chance.duration(.seconds(2)...(.seconds(15))) : chance.duration(.milliseconds(30)...(.milliseconds(500)))
+        random.chance(8)
+            ? random.duration(.seconds(2)...(.seconds(15))) : random.duration(.milliseconds(30)...(.milliseconds(500)))
     }
 
     // MARK: Termination
@@ -25,22 +25,22 @@ extension World {
     func killServer(_ member: Int) {
         guard fleet[ServerID(member)].hasPostmaster else { return }
         fleet.kill(ServerID(member), at: now)
-        setHeld(member, false)
-        frozenProcessesAreGone(member)
-        trace.note(now, .member(member), "killed")
-        sawExit(member)
+        setSuspended(member, false)
+        clearProcessFreezes(member)
+        trace.record(now, .member(member), "killed")
+        notifyAgentOfExit(member)
     }
 
     /// Simulates SIGKILL. Processes that are blocked on the disk exit only when it responds, but they execute no
     /// further instruction.
-    func putDown(_ member: Int) {
-        if members[member].isDiskStalled { members[member].isPutDown = true } else { killServer(member) }
+    func sendSIGKILL(_ member: Int) {
+        if members[member].isDiskStalled { members[member].isKillPending = true } else { killServer(member) }
     }
 
-    func sawExit(_ member: Int) {
-        guard let life = members[member].life, !life.isDead else { return }
+    func notifyAgentOfExit(_ member: Int) {
+        guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
         after(.milliseconds(2)) {
-            if !life.isDead { life.deliver { life.exited.yield() } }
+            if !incarnation.isDead { incarnation.deliver { incarnation.exitContinuation.yield() } }
         }
     }
 
@@ -50,26 +50,26 @@ extension World {
     func beginCopy(_ member: Int, from source: ServerID) -> Int {
         statistics.copies += 1
         let number = statistics.copies
-        members[member].copy = number
-        members[member].copier = members[member].life?.number
-        after(chance.duration(.seconds(1)...(.seconds(12)))) {
-            guard self.members[member].copy == number else { return }
-            self.members[member].copy = nil
-            guard !self.members[member].isDiskStalled else { return self.copyFailed(member) }
+        members[member].baseBackupID = number
+        members[member].baseBackupOwner = members[member].incarnation?.number
+        after(random.duration(.seconds(1)...(.seconds(12)))) {
+            guard self.members[member].baseBackupID == number else { return }
+            self.members[member].baseBackupID = nil
+            guard !self.members[member].isDiskStalled else { return self.cleanUpFailedCopy(member) }
             do throws(ModelFailure) {
                 try self.fleet.finishCopy(on: ServerID(member), from: source, at: self.now)
-                self.trace.note(self.now, .member(member), "copied")
+                self.trace.record(self.now, .member(member), "copied")
             } catch {
-                self.trace.say(self.now, .member(member), "the copy failed: \(error)")
-                self.copyFailed(member)
+                self.trace.log(self.now, .member(member), "the copy failed: \(error)")
+                self.cleanUpFailedCopy(member)
             }
         }
         return number
     }
 
     /// If pg_basebackup fails, it removes what it has written, even if its agent has died.
-    private func copyFailed(_ member: Int) {
-        if case .holds = fleet.directory(of: ServerID(member)) { return }
+    private func cleanUpFailedCopy(_ member: Int) {
+        if case .initialized = fleet.directory(of: ServerID(member)) { return }
         try? fleet.removeData(on: ServerID(member), at: now)
     }
 }

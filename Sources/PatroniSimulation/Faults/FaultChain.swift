@@ -14,76 +14,76 @@ struct FaultChain {
     struct Link {
         var wait: Wait
         var fault: Fault
-        var lasts: Duration
+        var duration: Duration
     }
 
     enum Wait {
         /// The fault starts this long after the previous link.
         case delay(Duration)
         /// The fault starts this long after the event.
-        case until(Happening, Duration)
+        case until(TriggerEvent, Duration)
     }
 }
 
 extension FaultChain.Link {
     /// A fault that begins `delay` after the previous link.
     init(_ fault: Fault, after delay: Duration = .zero, for span: Duration) {
-        self.init(wait: .delay(delay), fault: fault, lasts: span)
+        self.init(wait: .delay(delay), fault: fault, duration: span)
     }
 
     /// Returns the link with member indexes in place of roles.
-    func cast(_ member: (Int) -> Int) -> Self {
+    func resolvingRoles(_ member: (Int) -> Int) -> Self {
         var link = self
-        link.fault = fault.cast(member)
-        if case .until(let happening, let delay) = wait { link.wait = .until(happening.cast(member), delay) }
+        link.fault = fault.resolvingRoles(member)
+        if case .until(let happening, let delay) = wait { link.wait = .until(happening.resolvingRoles(member), delay) }
         return link
     }
 }
 
 extension Fault {
-    fileprivate func cast(_ member: (Int) -> Int) -> Fault {
+    fileprivate func resolvingRoles(_ member: (Int) -> Int) -> Fault {
         switch self {
-        case .agentCrash(let part): .agentCrash(member(part))
-        case .agentFreeze(let part): .agentFreeze(member(part))
-        case .serverCrash(let part): .serverCrash(member(part))
-        case .serverFreeze(let part): .serverFreeze(member(part))
-        case .nodeCrash(let part): .nodeCrash(member(part))
-        case .nodeFreeze(let part): .nodeFreeze(member(part))
-        case .isolation(let part): .isolation(member(part))
+        case .agentCrash(let role): .agentCrash(member(role))
+        case .agentFreeze(let role): .agentFreeze(member(role))
+        case .serverCrash(let role): .serverCrash(member(role))
+        case .serverFreeze(let role): .serverFreeze(member(role))
+        case .nodeCrash(let role): .nodeCrash(member(role))
+        case .nodeFreeze(let role): .nodeFreeze(member(role))
+        case .isolation(let role): .isolation(member(role))
         case .oneWay(let from, let to): .oneWay(from: member(from), to: member(to))
-        case .storeCut(let part): .storeCut(member(part))
-        case .deafToStore(let part): .deafToStore(member(part))
-        case .peersCut(let part): .peersCut(member(part))
-        case .deafToPeers(let part): .deafToPeers(member(part))
-        case .slowNetwork(let part, let extra): .slowNetwork(member(part), extra)
-        case .lostRequests(let part, let percent): .lostRequests(member(part), percent: percent)
-        case .lostAnswers(let part, let percent): .lostAnswers(member(part), percent: percent)
-        case .strayWrites(let part, let extra): .strayWrites(member(part), extra)
-        case .storeOutage, .slowStore, .hungStoreServer, .remoteCut, .storeRestore: self
-        case .clone(let part, let offline): .clone(member(part), offline: offline)
-        case .reusedAddresses(let part): .reusedAddresses(member(part))
-        case .stalledReplay(let part): .stalledReplay(member(part))
-        case .stalledDisk(let part): .stalledDisk(member(part))
-        case .refusedLogin(let part): .refusedLogin(member(part))
-        case .longReplay(let part, let span): .longReplay(member(part), span)
+        case .dcsPartition(let role): .dcsPartition(member(role))
+        case .noResponsesFromDCS(let role): .noResponsesFromDCS(member(role))
+        case .peerPartition(let role): .peerPartition(member(role))
+        case .noMessagesFromPeers(let role): .noMessagesFromPeers(member(role))
+        case .slowNetwork(let role, let extra): .slowNetwork(member(role), extra)
+        case .lostRequests(let role, let percent): .lostRequests(member(role), percent: percent)
+        case .lostResponses(let role, let percent): .lostResponses(member(role), percent: percent)
+        case .delayedWrites(let role, let extra): .delayedWrites(member(role), extra)
+        case .dcsOutage, .slowDCS, .hungDCSServer, .remotePartition, .dcsRestore: self
+        case .clone(let role, let offline): .clone(member(role), offline: offline)
+        case .reusedAddresses(let role): .reusedAddresses(member(role))
+        case .stalledReplay(let role): .stalledReplay(member(role))
+        case .stalledDisk(let role): .stalledDisk(member(role))
+        case .refusedLogin(let role): .refusedLogin(member(role))
+        case .longReplay(let role, let span): .longReplay(member(role), span)
         }
     }
 }
 
-extension Happening {
-    fileprivate func cast(_ member: (Int) -> Int) -> Happening {
+extension TriggerEvent {
+    fileprivate func resolvingRoles(_ member: (Int) -> Int) -> TriggerEvent {
         switch self {
-        case .renewed(let part): .renewed(member(part))
-        case .acquired(let part): .acquired(member(part))
-        case .promotionTold(let part): .promotionTold(member(part))
-        case .promoted(let part): .promoted(member(part))
-        case .released(let part): .released(member(part))
-        case .stopOrdered(let part): .stopOrdered(member(part))
-        case .syncWritten(let part): .syncWritten(member(part))
-        case .syncGrown(let part): .syncGrown(member(part))
-        case .namesSet(let part): .namesSet(member(part))
-        case .namesLoosened(let part): .namesLoosened(member(part))
-        case .started(let part): .started(member(part))
+        case .renewed(let role): .renewed(member(role))
+        case .acquired(let role): .acquired(member(role))
+        case .promotionSignalled(let role): .promotionSignalled(member(role))
+        case .promoted(let role): .promoted(member(role))
+        case .released(let role): .released(member(role))
+        case .stopRequested(let role): .stopRequested(member(role))
+        case .syncWritten(let role): .syncWritten(member(role))
+        case .syncGrown(let role): .syncGrown(member(role))
+        case .namesSet(let role): .namesSet(member(role))
+        case .namesLoosened(let role): .namesLoosened(member(role))
+        case .started(let role): .started(member(role))
         }
     }
 }
@@ -100,8 +100,8 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
 
-    private static func silenced(_ source: inout RandomSource, _ part: Int) -> Fault {
-        source.pick([.storeCut(part), .deafToStore(part), .isolation(part), .nodeCrash(part), .nodeFreeze(part)])
+    private static func unreachabilityFault(_ source: inout RandomSource, _ role: Int) -> Fault {
+        source.pick([.dcsPartition(role), .noResponsesFromDCS(role), .isolation(role), .nodeCrash(role), .nodeFreeze(role)])
     }
 
     private static func drawAny(_ source: inout RandomSource) -> [Link] {
@@ -111,24 +111,24 @@ extension FaultChain {
             return [Link(.serverFreeze(0), for: source.duration(.seconds(60)...(.seconds(200))))]
         case 1:
             // The next leader fails immediately after taking over.
-            let moment: Happening = source.pick([.acquired(1), .promotionTold(1), .promoted(1)])
+            let moment: TriggerEvent = source.pick([.acquired(1), .promotionSignalled(1), .promoted(1)])
             return [
-                Link(silenced(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
+                Link(unreachabilityFault(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
                 Link(
-                    wait: .until(moment, source.duration(.zero...(.seconds(1)))), fault: silenced(&source, 1),
-                    lasts: source.duration(.seconds(20)...(.seconds(90)))),
+                    wait: .until(moment, source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 1),
+                    duration: source.duration(.seconds(20)...(.seconds(90)))),
             ]
-        default: return drawReturn(&source)
+        default: return drawCrashAndRestart(&source)
         }
     }
 
     /// The primary crashes, restarts and then becomes unreachable.
-    private static func drawReturn(_ source: inout RandomSource) -> [Link] {
+    private static func drawCrashAndRestart(_ source: inout RandomSource) -> [Link] {
         [
             Link(.serverCrash(0), for: .seconds(1)),
             Link(
-                wait: .until(.started(0), source.duration(.zero...(.seconds(2)))), fault: silenced(&source, 0),
-                lasts: source.duration(.seconds(30)...(.seconds(100)))),
+                wait: .until(.started(0), source.duration(.zero...(.seconds(2)))), fault: unreachabilityFault(&source, 0),
+                duration: source.duration(.seconds(30)...(.seconds(100)))),
         ]
     }
 
@@ -141,31 +141,31 @@ extension FaultChain {
             // standby.
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
-                Link(wait: .until(.namesLoosened(0), .zero), fault: silenced(&source, 0), lasts: source.duration(long)),
+                Link(wait: .until(.namesLoosened(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
             ]
         case 1:
             // The primary chooses a synchronous standby that no longer receives WAL.
             return [
-                Link(.peersCut(2), for: source.duration(.seconds(30)...(.seconds(90)))),
+                Link(.peerPartition(2), for: source.duration(.seconds(30)...(.seconds(90)))),
                 Link(
                     .nodeCrash(1), after: source.duration(.seconds(2)...(.seconds(20))),
                     for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.syncGrown(0), source.duration(.zero...(.seconds(1)))), fault: silenced(&source, 0),
-                    lasts: source.duration(long)),
+                    wait: .until(.syncGrown(0), source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 0),
+                    duration: source.duration(long)),
             ]
-        case 2: return drawReturn(&source)
+        case 2: return drawCrashAndRestart(&source)
         default:
             // The write that names a new synchronous standby takes effect long after that standby has failed too.
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
                     wait: .until(.namesSet(0), .zero),
-                    fault: .strayWrites(0, source.duration(.seconds(5)...(.seconds(25)))), lasts: .seconds(3)),
+                    fault: .delayedWrites(0, source.duration(.seconds(5)...(.seconds(25)))), duration: .seconds(3)),
                 Link(
                     .nodeCrash(2), after: source.duration(.milliseconds(200)...(.seconds(4))),
                     for: source.duration(.seconds(30)...(.seconds(80)))),
-                Link(wait: .until(.syncGrown(0), .zero), fault: silenced(&source, 0), lasts: source.duration(long)),
+                Link(wait: .until(.syncGrown(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
             ]
         }
     }
@@ -193,12 +193,12 @@ extension FaultChain {
 
     /// The primary's messages arrive, but it receives none. It is isolated just when it stops relying on the replicas'
     /// promises.
-    static func drawUnheard(_ source: inout RandomSource, busy: Duration) -> FaultChain {
+    static func drawOneWayPartition(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let span = source.duration(.seconds(2)...(.seconds(8)))
         return FaultChain(
             start: source.duration(.seconds(40)...busy),
             links: [
-                Link(.deafToPeers(0), for: span + .seconds(1)),
+                Link(.noMessagesFromPeers(0), for: span + .seconds(1)),
                 Link(.isolation(0), after: span, for: source.duration(.seconds(10)...(.seconds(60)))),
             ])
     }
@@ -207,10 +207,10 @@ extension FaultChain {
     /// heartbeats, regardless of the DCS, so the primary is often cut off from them too.
     static func drawHungServer(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
-        let hang = Fault.hungStoreServer(ofLeader: isLeaders, led: source.chance(60))
+        let hang = Fault.hungDCSServer(ofLeader: isLeaders, led: source.chance(60))
         var links = [Link(hang, for: span)]
         if isLeaders, source.chance(70) {
-            links.append(Link(.peersCut(0), after: source.duration(.zero...(.seconds(20))), for: span))
+            links.append(Link(.peerPartition(0), after: source.duration(.zero...(.seconds(20))), for: span))
         }
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
@@ -221,11 +221,11 @@ extension FaultChain {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))
         let second: Fault = source.pick([
-            .peersCut(0), .peersCut(1), .oneWay(from: 0, to: 1), .oneWay(from: 1, to: 0), .agentFreeze(0),
+            .peerPartition(0), .peerPartition(1), .oneWay(from: 0, to: 1), .oneWay(from: 1, to: 0), .agentFreeze(0),
             .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .isolation(0),
         ])
         return [
-            Link(.storeOutage(isForgiving: source.chance(50)), for: outage),
+            Link(.dcsOutage(isForgiving: source.chance(50)), for: outage),
             Link(
                 second, after: source.duration(.seconds(1)...rest), for: source.duration(.seconds(10)...(.seconds(60)))),
         ]
@@ -235,27 +235,27 @@ extension FaultChain {
 extension World {
     /// Starts a chain. Its roles are assigned to members at this time.
     func begin(_ chain: FaultChain) {
-        let leader = members.firstIndex { $0.name == store.cluster.leader?.name } ?? 0
+        let leader = members.firstIndex { $0.name == dcs.cluster.leader?.name } ?? 0
         let others = members.indices.filter { $0 != leader && !members[$0].isSpare }
-        let sync = store.cluster.sync
+        let sync = dcs.cluster.sync
         let parts =
             [leader] + others.filter { sync.hasStandby(members[$0].name) }
             + others.filter { !sync.hasStandby(members[$0].name) }
-        let links = chain.links.map { link in link.cast { parts[min($0, parts.count - 1)] } }
-        follow(links[...])
+        let links = chain.links.map { link in link.resolvingRoles { parts[min($0, parts.count - 1)] } }
+        scheduleLinks(links[...])
     }
 
-    private func follow(_ links: ArraySlice<FaultChain.Link>) {
+    private func scheduleLinks(_ links: ArraySlice<FaultChain.Link>) {
         guard let link = links.first else { return }
-        let strike = {
-            self.start(PlannedFault(fault: link.fault, start: self.now - self.begin, lasts: link.lasts))
-            self.follow(links.dropFirst())
+        let inject = {
+            self.start(PlannedFault(fault: link.fault, start: self.now - self.startMoment, duration: link.duration))
+            self.scheduleLinks(links.dropFirst())
         }
         switch link.wait {
-        case .delay(.zero): strike()
-        case .delay(let delay): after(delay, strike)
+        case .delay(.zero): inject()
+        case .delay(let delay): after(delay, inject)
         case .until(let happening, let delay):
-            ambushes.append((happening, { delay == .zero ? strike() : self.after(delay, strike) }))
+            triggers.append((happening, { delay == .zero ? inject() : self.after(delay, inject) }))
         }
     }
 }

@@ -4,7 +4,7 @@ import PatroniSupport
 
 extension Fault {
     /// Returns the description that traces print and scenarios accept.
-    func words(_ name: (Int) -> String) -> String {
+    func text(_ name: (Int) -> String) -> String {
         switch self {
         case .agentCrash(let member): "crash of \(name(member))'s agent"
         case .agentFreeze(let member): "\(name(member))'s agent stands still"
@@ -14,21 +14,21 @@ extension Fault {
         case .nodeFreeze(let member): "\(name(member))'s machine stands still"
         case .isolation(let member): "\(name(member)) is cut off from everybody"
         case .oneWay(let from, let to): "nothing arrives from \(name(from)) at \(name(to))"
-        case .storeCut(let member): "\(name(member)) is cut off from the store"
-        case .deafToStore(let member): "no answer of the store arrives at \(name(member))"
-        case .peersCut(let member): "\(name(member)) is cut off from the other members"
-        case .deafToPeers(let member): "nothing of the other members arrives at \(name(member))"
+        case .dcsPartition(let member): "\(name(member)) is cut off from the store"
+        case .noResponsesFromDCS(let member): "no answer of the store arrives at \(name(member))"
+        case .peerPartition(let member): "\(name(member)) is cut off from the other members"
+        case .noMessagesFromPeers(let member): "nothing of the other members arrives at \(name(member))"
         case .slowNetwork(let member, let extra): "\(name(member))'s network is \(extra.inSeconds) s slow"
         case .lostRequests(let member, let percent):
             "\(percent) % of \(name(member))'s requests to the store are lost"
-        case .lostAnswers(let member, let percent):
+        case .lostResponses(let member, let percent):
             "\(percent) % of the store's answers to \(name(member)) are lost"
-        case .strayWrites(let member, let extra):
+        case .delayedWrites(let member, let extra):
             "\(name(member))'s conditional writes travel \(extra.inSeconds) s"
-        case .storeOutage(let isForgiving):
+        case .dcsOutage(let isForgiving):
             "the store is out\(isForgiving ? ", and will give every session its time again" : "")"
-        case .slowStore(let delay): "the store takes \(delay.inSeconds) s"
-        case .hungStoreServer(let ofLeader, let led):
+        case .slowDCS(let delay): "the store takes \(delay.inSeconds) s"
+        case .hungDCSServer(let ofLeader, let led):
             "the store's server that \(ofLeader ? "the leader" : "a standby") uses hangs\(led ? ", which led the others" : "")"
         case .stalledDisk(let member): "\(name(member))'s disk stands still"
         case .refusedLogin(let member): "\(name(member))'s PostgreSQL refuses its agent's login"
@@ -36,15 +36,15 @@ extension Fault {
         case .clone(let member, let offline):
             "a clone of \(name(member))'s host runs" + (offline > .zero ? ", offline for \(offline.inSeconds) s" : "")
         case .reusedAddresses(let member): "\(name(member)) reaches another cluster at its peers' addresses"
-        case .storeRestore: "a backup of the DCS ages"
+        case .dcsRestore: "a backup of the DCS ages"
         case .stalledReplay(let member): "\(name(member))'s replay stalls"
-        case .remoteCut: "the remote site is cut off"
+        case .remotePartition: "the remote site is cut off"
         }
     }
 }
 
 extension OperatorCommand {
-    func words(_ name: (Int) -> String) -> String {
+    func text(_ name: (Int) -> String) -> String {
         switch self {
         case .switchover(let candidate): "switchover\(candidate.map { " to \(name($0))" } ?? "")"
         case .failover(let candidate): "failover to \(name(candidate))"

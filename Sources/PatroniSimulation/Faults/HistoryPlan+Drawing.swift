@@ -3,7 +3,7 @@
 import PatroniSupport
 
 extension HistoryPlan {
-    init(seed: UInt64, mode: Mode = .mixed) {
+    init(seed: UInt64, mode: HistoryMode = .mixed) {
         var source = RandomSource(seed: seed &* 0x2545_F491_4F6C_DD1D &+ 17)
         let count = Self.drawCount(&source)
         self.seed = seed
@@ -14,14 +14,14 @@ extension HistoryPlan {
         hasFencer = source.chance(50)
         let isBrief = mode == .brief || mode == .incidents
         let busy = source.duration(isBrief ? .seconds(80)...(.seconds(200)) : .seconds(240)...(.seconds(420)))
-        healed = busy + .seconds(isBrief ? 30 : 60)
-        judged = healed + Self.healingBound + .seconds(source.below(240))
+        faultsEnd = busy + .seconds(isBrief ? 30 : 60)
+        recoveryDeadline = faultsEnd + Self.recoveryTimeLimit + .seconds(source.below(240))
         // Use a separate random source, so that the length of the quiet period does not affect earlier events.
         var quiet = RandomSource(seed: seed &+ 0x9E37_79B9_7F4A_7C15)
-        length = judged + quiet.duration(.seconds(60)...(.seconds(1080)))
+        length = recoveryDeadline + quiet.duration(.seconds(60)...(.seconds(1080)))
         // Only one history in five runs long enough for effects that appear after a long quiet period. The others end
         // early, to leave time for more histories.
-        if quiet.chance(isBrief ? 97 : 80) { enough = quiet.duration(.seconds(30)...(.seconds(120))) }
+        if quiet.chance(isBrief ? 97 : 80) { earlyExitAfter = quiet.duration(.seconds(30)...(.seconds(120))) }
         faults = []
         commands = []
         var chains = RandomSource(seed: seed &+ 0x3C6E_F372_FE94_F82B)
@@ -36,13 +36,13 @@ extension HistoryPlan {
         if dynamic["synchronous_mode"] != nil, dynamic["sealed_failover"] == nil, sealing.chance(40) {
             chain = FaultChain.drawSealing(&sealing, busy: busy)
         }
-        if theme == .sealing, sealing.chance(70) { chain = FaultChain.drawUnheard(&sealing, busy: busy) }
-        for _ in 0..<(2 + source.below(8)) { faults.append(Self.drawFault(&source, count, busy: busy, ends: healed)) }
+        if theme == .sealing, sealing.chance(70) { chain = FaultChain.drawOneWayPartition(&sealing, busy: busy) }
+        for _ in 0..<(2 + source.below(8)) { faults.append(Self.drawFault(&source, count, busy: busy, ends: faultsEnd)) }
         drawHungServer(busy: busy)
-        drawHardTimes(busy: busy)
+        drawAdverseConditions(busy: busy)
         faults.sort { $0.start < $1.start }
-        let wishes = theme == .pause ? 4 : source.chance(60) ? source.below(5) : 0
-        for _ in 0..<wishes {
+        let commandCount = theme == .pause ? 4 : source.chance(60) ? source.below(5) : 0
+        for _ in 0..<commandCount {
             let at = source.duration(.seconds(40)...busy)
             commands.append(PlannedCommand(command: Self.drawCommand(&source, count, theme), at: at))
         }
@@ -54,9 +54,9 @@ extension HistoryPlan {
             drawIncident(busy: busy)
             return
         }
-        drawSites(asked: theme == .standby, busy: busy)
+        drawSites(isRequired: theme == .standby, busy: busy)
         if theme == .successors || mode == .brief && seed >= Self.firstWithSuccessors {
-            drawSuccessors(asked: theme == .successors, busy: busy)
+            drawSuccessors(isRequired: theme == .successors, busy: busy)
         }
     }
 
@@ -66,7 +66,7 @@ extension HistoryPlan {
         var source = RandomSource(seed: seed &+ 0x1F83_D9AB_FB41_BD6B)
         guard source.chance(15) else { return }
         isIdle = source.chance(60)
-        storeChain = FaultChain.drawHungServer(&source, busy: busy)
+        dcsChain = FaultChain.drawHungServer(&source, busy: busy)
     }
 
     private static func drawCount(_ source: inout RandomSource) -> Int {
@@ -78,7 +78,7 @@ extension HistoryPlan {
         }
     }
 
-    private static func drawTheme(_ source: inout RandomSource) -> Mode {
+    private static func drawTheme(_ source: inout RandomSource) -> HistoryMode {
         switch source.below(100) {
         case ..<25: .asynchronous
         case ..<50: .synchronous
@@ -103,7 +103,7 @@ extension HistoryPlan {
         return plan
     }
 
-    private static func drawSettings(_ source: inout RandomSource, _ theme: Mode) -> JSONObject {
+    private static func drawSettings(_ source: inout RandomSource, _ theme: HistoryMode) -> JSONObject {
         var values: JSONObject = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10]
         if source.chance(25) {
             let retry = 3 + source.below(8)
@@ -149,12 +149,12 @@ extension HistoryPlan {
         let start = source.duration(.seconds(source.chance(10) ? 1 : 30)...busy)
         let lasts = min(drawLength(&source), ends - start)
         let fault = drawKind(&source, count)
-        var planned = PlannedFault(fault: fault, start: start, lasts: lasts)
+        var planned = PlannedFault(fault: fault, start: start, duration: lasts)
         if source.chance(45) {
             let member = source.below(count)
-            planned.ambush = source.pick([
-                .renewed(member), .acquired(member), .promotionTold(member), .promoted(member), .released(member),
-                .stopOrdered(member), .syncWritten(member), .namesSet(member),
+            planned.trigger = source.pick([
+                .renewed(member), .acquired(member), .promotionSignalled(member), .promoted(member), .released(member),
+                .stopRequested(member), .syncWritten(member), .namesSet(member),
             ])
         }
         return planned
@@ -172,21 +172,21 @@ extension HistoryPlan {
         case 7: return .nodeFreeze(member)
         case 8, 9: return .isolation(member)
         case 10: return .oneWay(from: member, to: other)
-        case 11, 12: return .storeCut(member)
-        case 13: return .deafToStore(member)
-        case 14: return .peersCut(member)
+        case 11, 12: return .dcsPartition(member)
+        case 13: return .noResponsesFromDCS(member)
+        case 14: return .peerPartition(member)
         case 15: return .slowNetwork(member, source.duration(.milliseconds(20)...(.seconds(3))))
         case 16: return .lostRequests(member, percent: 20 + source.below(80))
-        case 17: return .lostAnswers(member, percent: 20 + source.below(80))
+        case 17: return .lostResponses(member, percent: 20 + source.below(80))
         case 18:
             return source.chance(60)
-                ? .storeOutage(isForgiving: source.chance(50))
-                : .slowStore(source.duration(.milliseconds(100)...(.seconds(6))))
+                ? .dcsOutage(isForgiving: source.chance(50))
+                : .slowDCS(source.duration(.milliseconds(100)...(.seconds(6))))
         default: return .stalledDisk(member)
         }
     }
 
-    private static func drawCommand(_ source: inout RandomSource, _ count: Int, _ theme: Mode) -> OperatorCommand {
+    private static func drawCommand(_ source: inout RandomSource, _ count: Int, _ theme: HistoryMode) -> OperatorCommand {
         let member = source.below(count)
         switch source.below(theme == .pause ? 12 : 11) {
         case 0, 1: return .switchover(to: source.chance(50) ? nil : member)

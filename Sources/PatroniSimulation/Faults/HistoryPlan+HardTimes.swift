@@ -3,12 +3,12 @@
 
 extension HistoryPlan {
     /// Uses a separate random source, so that older seeds keep their other faults.
-    mutating func drawHardTimes(busy: Duration) {
+    mutating func drawAdverseConditions(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1B87_3593_CC9E_2D51)
         func add(_ fault: Fault, atMost longest: Duration) {
             let start = source.duration(.seconds(30)...busy)
-            let lasts = min(source.duration(.seconds(10)...longest), healed - start)
-            faults.append(PlannedFault(fault: fault, start: start, lasts: lasts))
+            let lasts = min(source.duration(.seconds(10)...longest), faultsEnd - start)
+            faults.append(PlannedFault(fault: fault, start: start, duration: lasts))
         }
         if source.chance(20) {
             // All members share one password, so a wrong one often affects all of them.

@@ -8,7 +8,7 @@ extension HistoryPlan {
     /// The seed modulo 4 selects the incident, so that any range of seeds has equally many of each.
     mutating func drawIncident(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x7F4A_7C15_2B99_2DDF)
-        drawSuccessors(asked: false, busy: busy)
+        drawSuccessors(isRequired: false, busy: busy)
         let links =
             switch seed % 4 {
             case 0: drawClone(&source)
@@ -18,7 +18,7 @@ extension HistoryPlan {
             }
         incident = FaultChain(start: source.duration(.seconds(40)...busy), links: links)
         let extra = Duration.seconds(150)
-        (healed, judged, length) = (healed + extra, judged + extra, length + extra)
+        (faultsEnd, recoveryDeadline, length) = (faultsEnd + extra, recoveryDeadline + extra, length + extra)
     }
 
     private mutating func drawClone(_ source: inout RandomSource) -> [Link] {
@@ -41,12 +41,12 @@ extension HistoryPlan {
 
     /// The leader or the synchronous standby changes between the backup and the restore.
     private static func drawRestore(_ source: inout RandomSource) -> [Link] {
-        let restore = StoreRestore(
+        let restore = DCSRestore(
             isEmpty: source.chance(20),
             outage: source.chance(50) ? .zero : source.duration(.seconds(1)...(.seconds(50))),
             leaderFailsAfter: source.chance(60) ? source.duration(.zero...(.seconds(40))) : nil)
         return [
-            Link(.storeRestore(restore), for: .seconds(60)),
+            Link(.dcsRestore(restore), for: .seconds(60)),
             Link(source.pick([.nodeCrash(0), .nodeCrash(1)]), after: .seconds(2), for: .seconds(45)),
         ]
     }

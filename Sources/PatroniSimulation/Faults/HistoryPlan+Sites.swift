@@ -7,9 +7,9 @@ import PatroniSupport
 extension HistoryPlan {
     /// Uses a separate random source, so that histories without a second site are unaffected. No seed in
     /// OnceFailed.swift that predates this method has a second site.
-    mutating func drawSites(asked: Bool, busy: Duration) {
+    mutating func drawSites(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5A17_0BE4_71C3_D039)
-        guard asked || source.chance(8) else { return }
+        guard isRequired || source.chance(8) else { return }
         hasRemote = true
         // In a standby cluster only pg_rewind can recover a diverged member, because its data is never removed.
         dynamic.apply(patch: ["postgresql": ["use_pg_rewind": true]])
@@ -27,8 +27,8 @@ extension HistoryPlan {
         commands.sort { $0.at < $1.at }
         if source.chance(30) {
             let start = source.duration(.seconds(30)...busy)
-            let lasts = min(source.duration(.seconds(5)...(.seconds(90))), healed - start)
-            faults.append(PlannedFault(fault: .remoteCut, start: start, lasts: lasts))
+            let lasts = min(source.duration(.seconds(5)...(.seconds(90))), faultsEnd - start)
+            faults.append(PlannedFault(fault: .remotePartition, start: start, duration: lasts))
             faults.sort { $0.start < $1.start }
         }
     }

@@ -8,14 +8,14 @@ extension HistoryPlan {
 
     /// Applies the setting to half of the histories, from a separate random source. Synchronous ones get it too,
     /// because operators can switch the mode.
-    mutating func drawSuccessors(asked: Bool, busy: Duration) {
+    mutating func drawSuccessors(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5BE0_CD19_137E_2179)
-        guard asked || dynamic["sealed_failover"] == nil && source.chance(50) else { return }
+        guard isRequired || dynamic["sealed_failover"] == nil && source.chance(50) else { return }
         dynamic["sealed_failover"] = "always"
         if source.chance(40) { dynamic["sealed_failover_silence"] = source.pick([2, 2, 3, 10]) }
         if source.chance(80) { hasFencer = true }
         if source.chance(25) { dynamic["maximum_lag_on_failover"] = 10_000 }
-        if source.chance(asked ? 70 : 30) {
+        if source.chance(isRequired ? 70 : 30) {
             let silence = dynamic["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
             chain = FaultChain.drawSuccession(&source, silence: silence, busy: busy)
         }
@@ -44,7 +44,7 @@ extension FaultChain {
         let links: [Link] =
             switch source.below(6) {
             // The primary becomes reachable again just as the other members declare it failed.
-            case 0: [Link(source.pick([.isolation(0), .nodeFreeze(0), .peersCut(0)]), for: about)]
+            case 0: [Link(source.pick([.isolation(0), .nodeFreeze(0), .peerPartition(0)]), for: about)]
             // The agent cannot suspend writes, and no replica can see that PostgreSQL is still running.
             case 1:
                 [
@@ -55,13 +55,13 @@ extension FaultChain {
             case 2:
                 [
                     Link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
-                    Link(.isolation(0), for: about), Link(.peersCut(0), for: long),
+                    Link(.isolation(0), for: about), Link(.peerPartition(0), for: long),
                 ]
             // The takeover arrives after another member has been elected.
             case 3:
                 [
-                    Link(.strayWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),
-                    Link(.peersCut(2), for: silence + .seconds(5)), Link(.nodeCrash(0), after: silence, for: long),
+                    Link(.delayedWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),
+                    Link(.peerPartition(2), for: silence + .seconds(5)), Link(.nodeCrash(0), after: silence, for: long),
                 ]
             // The replicas fall behind, and then the primary's host fails.
             case 4:
@@ -73,8 +73,8 @@ extension FaultChain {
             // A successor becomes unreachable while the leader cannot write to the DCS.
             default:
                 [
-                    Link(.storeCut(0), for: source.duration(.seconds(2)...(.seconds(15)))),
-                    Link(.oneWay(from: 0, to: 1), for: long), Link(.peersCut(1), for: long),
+                    Link(.dcsPartition(0), for: source.duration(.seconds(2)...(.seconds(15)))),
+                    Link(.oneWay(from: 0, to: 1), for: long), Link(.peerPartition(1), for: long),
                 ]
             }
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)

@@ -13,7 +13,7 @@ struct HistoryPlan {
     }
 
     var seed: UInt64
-    var mode: Mode
+    var mode: HistoryMode
     var members: [MemberPlan]
     /// The initial dynamic configuration (`bootstrap.dcs`).
     var dynamic: JSONObject
@@ -24,7 +24,7 @@ struct HistoryPlan {
     /// Faults that depend on each other.
     var chain: FaultChain?
     /// Faults of the DCS servers that depend on each other.
-    var storeChain: FaultChain?
+    var dcsChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
     var incident: FaultChain?
     /// Whether a clone keeps running after the original has lost the leader lock.
@@ -34,31 +34,31 @@ struct HistoryPlan {
     /// Whether there is a second site to replicate from.
     var hasRemote = false
     /// Whether all durations are typical values instead of random ones.
-    var isSteady = false
+    var usesTypicalValues = false
     /// Whether all agents start simultaneously.
     var startsTogether = false
     /// The time from which there are no faults.
-    var healed: Duration
+    var faultsEnd: Duration
     /// The time from which the cluster must be healthy.
-    var judged: Duration
+    var recoveryDeadline: Duration
     /// The length of the history. The cluster must stay healthy until its end, as real clusters are most of the time.
     var length: Duration
     /// The history ends early once the cluster has been healthy for this long. If nil, it runs to its full length.
-    var enough: Duration?
+    var earlyExitAfter: Duration?
     /// The agents' decision rules. Tests remove some of them.
     var rules = Rules.tables
     /// A deliberate bug outside the rules.
-    var spoil: Spoil?
+    var injectedBug: InjectedBug?
 
     func end(from begin: Moment) -> Moment { begin + length }
 
     /// How long a cluster is allowed to take to recover: one `ttl` for the last lease to expire, a long crash recovery,
     /// a base backup or a rewind, and a few HA cycles in between.
-    static let healingBound: Duration = .seconds(240)
+    static let recoveryTimeLimit: Duration = .seconds(240)
 }
 
 /// The kind of history to generate.
-enum Mode: String, CaseIterable {
+enum HistoryMode: String, CaseIterable {
     /// All kinds of faults, chosen by the seed.
     case mixed
     /// The same number of faults in less time. It suits long runs, because quiet minutes cost as much to simulate as
@@ -86,9 +86,9 @@ struct PlannedFault {
     var fault: Fault
     /// The start time, relative to the beginning of the history.
     var start: Duration
-    var lasts: Duration
+    var duration: Duration
     /// If set, the fault starts at the first occurrence of this event after `start`.
-    var ambush: Happening?
+    var trigger: TriggerEvent?
 }
 
 struct PlannedCommand {
@@ -106,23 +106,23 @@ enum Fault: Hashable {
     case nodeFreeze(Int)
     case isolation(Int)
     case oneWay(from: Int, to: Int)
-    case storeCut(Int)
+    case dcsPartition(Int)
     /// The member's requests reach the DCS, but the responses are lost.
-    case deafToStore(Int)
-    case peersCut(Int)
+    case noResponsesFromDCS(Int)
+    case peerPartition(Int)
     /// The other members receive this member's messages, but none of theirs arrives.
-    case deafToPeers(Int)
+    case noMessagesFromPeers(Int)
     case slowNetwork(Int, Duration)
     case lostRequests(Int, percent: Int)
-    case lostAnswers(Int, percent: Int)
+    case lostResponses(Int, percent: Int)
     /// The member's conditional writes take this much longer than its other requests.
-    case strayWrites(Int, Duration)
+    case delayedWrites(Int, Duration)
     /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
-    case storeOutage(isForgiving: Bool)
-    case slowStore(Duration)
+    case dcsOutage(isForgiving: Bool)
+    case slowDCS(Duration)
     /// One DCS server responds without a quorum. It is the server that either the leader or a replica uses. `led` is
     /// true if it was the leader of the DCS cluster.
-    case hungStoreServer(ofLeader: Bool, led: Bool)
+    case hungDCSServer(ofLeader: Bool, led: Bool)
     case stalledDisk(Int)
     /// PostgreSQL is running but rejects the agent's credentials.
     case refusedLogin(Int)
@@ -133,11 +133,11 @@ enum Fault: Hashable {
     /// The member is isolated, and members of another cluster respond at the addresses of its peers.
     case reusedAddresses(Int)
     /// A backup of the DCS is taken when the fault begins, and restored after an outage when it ends.
-    case storeRestore(StoreRestore)
+    case dcsRestore(DCSRestore)
     /// The replica receives WAL but does not replay it, also after a restart.
     case stalledReplay(Int)
     /// No member can reach the other site.
-    case remoteCut
+    case remotePartition
 }
 
 /// The commands that a simulated operator can issue.

@@ -7,35 +7,35 @@ extension World {
     /// Schedules all events that the agents do not cause.
     func prepare() {
         for index in members.indices {
-            at(begin + (plan.startsTogether ? .zero : .milliseconds(index * 150))) { self.startAgent(index) }
+            at(startMoment + (plan.startsTogether ? .zero : .milliseconds(index * 150))) { self.startAgent(index) }
         }
         if plan.hasRemote { startRemote() }
-        for planned in plan.faults { at(begin + planned.start) { self.arm(planned) } }
-        for chain in [plan.chain, plan.storeChain, plan.incident].compactMap(\.self) {
-            at(begin + chain.start) { self.begin(chain) }
+        for planned in plan.faults { at(startMoment + planned.start) { self.arm(planned) } }
+        for chain in [plan.chain, plan.dcsChain, plan.incident].compactMap(\.self) {
+            at(startMoment + chain.start) { self.begin(chain) }
         }
-        for planned in plan.commands { at(begin + planned.at) { self.carryOut(planned.command) } }
-        at(begin + plan.healed) { self.heal() }
-        at(begin + plan.judged) { self.checks.atTheEnd(self) }
+        for planned in plan.commands { at(startMoment + planned.at) { self.execute(planned.command) } }
+        at(startMoment + plan.faultsEnd) { self.restoreNormalOperation() }
+        at(startMoment + plan.recoveryDeadline) { self.checks.checkFinalState(self) }
     }
 
     private func arm(_ planned: PlannedFault) {
-        guard let ambush = planned.ambush else { return start(planned) }
-        ambushes.append((ambush, { self.start(planned) }))
+        guard let ambush = planned.trigger else { return start(planned) }
+        triggers.append((ambush, { self.start(planned) }))
     }
 
     func start(_ planned: PlannedFault) {
         // A fault that starts late is shortened or skipped, because everything must work from `faultsEnd` on.
-        let lasts = min(planned.lasts, begin + plan.healed - now)
+        let lasts = min(planned.duration, startMoment + plan.faultsEnd - now)
         guard lasts > .zero else { return }
         statistics.faults += 1
-        trace.note(now, .fault, "fault", statistics.faults)
-        trace.say(now, .fault, "\(describe(planned.fault)) for \(lasts.inSeconds) s")
+        trace.record(now, .fault, "fault", statistics.faults)
+        trace.log(now, .fault, "\(describe(planned.fault)) for \(lasts.inSeconds) s")
         activeFaults += 1
         set(planned.fault, isOn: true)
         after(lasts) {
             self.activeFaults -= 1
-            self.trace.say(self.now, .fault, "\(self.describe(planned.fault)) is over")
+            self.trace.log(self.now, .fault, "\(self.describe(planned.fault)) is over")
             self.set(planned.fault, isOn: false)
         }
     }
@@ -56,49 +56,49 @@ extension World {
             setServerFrozen(member, isOn)
         case .isolation(let member): setUnreachable(member, isOn)
         case .oneWay(let from, let to): setBlocked([(.member(from), .member(to))], isOn)
-        case .storeCut(let member): setBlocked(storePair(member), isOn)
-        case .deafToStore(let member): setBlocked([(.store, .member(member))], isOn)
-        case .peersCut(let member): setBlocked(pairs(member), isOn)
-        case .deafToPeers(let member):
-            setBlocked(pairs(member).filter { $0.1 == .member(member) }, isOn)
+        case .dcsPartition(let member): setBlocked(dcsLinks(member), isOn)
+        case .noResponsesFromDCS(let member): setBlocked([(.dcs, .member(member))], isOn)
+        case .peerPartition(let member): setBlocked(peerLinks(member), isOn)
+        case .noMessagesFromPeers(let member):
+            setBlocked(peerLinks(member).filter { $0.1 == .member(member) }, isOn)
         case .slowNetwork(let member, let extra): setSlow(member, isOn ? extra : .zero - extra)
-        case .lostRequests(let member, let percent): storeTrouble.lostRequests[member] = isOn ? percent : nil
-        case .lostAnswers(let member, let percent): storeTrouble.lostAnswers[member] = isOn ? percent : nil
-        case .strayWrites(let member, let extra): storeTrouble.strayWrites[member] = isOn ? extra : nil
-        case .storeOutage(let isForgiving): setOutage(isOn, isForgiving)
-        case .slowStore(let delay): storeTrouble.delay += isOn ? delay : .zero - delay
-        case .hungStoreServer(let ofLeader, let led): setHung(fault, ofLeader: ofLeader, led: led, isOn)
+        case .lostRequests(let member, let percent): dcsFaults.lostRequests[member] = isOn ? percent : nil
+        case .lostResponses(let member, let percent): dcsFaults.lostResponses[member] = isOn ? percent : nil
+        case .delayedWrites(let member, let extra): dcsFaults.delayedWrites[member] = isOn ? extra : nil
+        case .dcsOutage(let isForgiving): setOutage(isOn, isForgiving)
+        case .slowDCS(let delay): dcsFaults.delay += isOn ? delay : .zero - delay
+        case .hungDCSServer(let ofLeader, let led): setHung(fault, ofLeader: ofLeader, led: led, isOn)
         case .stalledDisk(let member): setDiskStalled(member, isOn)
-        case .refusedLogin(let member): members[member].reasonsToRefuse += isOn ? 1 : -1
-        case .longReplay(let member, let span): members[member].replayTakes = isOn ? span : .zero
+        case .refusedLogin(let member): members[member].loginFaultCount += isOn ? 1 : -1
+        case .longReplay(let member, let span): members[member].replayDuration = isOn ? span : .zero
         case .clone(let member, let offline):
             if isOn { bootClone(of: member, offline: offline) } else { powerOffClone() }
         case .reusedAddresses(let member):
             members[member].reachesOtherCluster = isOn
             setUnreachable(member, isOn)
-        case .storeRestore(let restore): if isOn { storeTrouble.backup = store } else { restoreStore(restore) }
+        case .dcsRestore(let restore): if isOn { dcsFaults.backup = dcs } else { restoreDCS(restore) }
         case .stalledReplay(let member): fleet.setReplayStalled(isOn, ServerID(member), at: now)
-        case .remoteCut: setBlocked(members.indices.flatMap(remotePair), isOn)
+        case .remotePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
         }
     }
 
-    func describe(_ fault: Fault) -> String { fault.words { members[$0].name.text } }
+    func describe(_ fault: Fault) -> String { fault.text { members[$0].name.text } }
 
     // MARK: Hosts
 
     private func setDown(_ member: Int, _ isOn: Bool) {
-        members[member].reasonsToBeDown += isOn ? 1 : -1
-        if isOn, let life = members[member].life {
-            kill(life)
-        } else if members[member].reasonsToBeDown == 0 {
-            after(chance.duration(.milliseconds(100)...(.seconds(2)))) { self.startAgent(member) }
+        members[member].agentDownCount += isOn ? 1 : -1
+        if isOn, let incarnation = members[member].incarnation {
+            kill(incarnation)
+        } else if members[member].agentDownCount == 0 {
+            after(random.duration(.milliseconds(100)...(.seconds(2)))) { self.startAgent(member) }
         }
     }
 
     private func setFrozen(_ member: Int, _ isOn: Bool) {
-        members[member].reasonsToBeFrozen += isOn ? 1 : -1
-        guard let life = members[member].life, !life.isDead else { return }
-        if members[member].reasonsToBeFrozen > 0 { life.isFrozen = true } else { life.thaw() }
+        members[member].agentFreezeCount += isOn ? 1 : -1
+        guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
+        if members[member].agentFreezeCount > 0 { incarnation.isFrozen = true } else { incarnation.thaw() }
     }
 
     /// Freezes only the current postmaster and its children. Killing them ends the fault, and the next server's
@@ -108,34 +108,34 @@ extension World {
             members[member].killedWhileFrozen -= 1
             return
         }
-        members[member].reasonsOfProcessesToBeFrozen += isOn ? 1 : -1
+        members[member].processFreezeCount += isOn ? 1 : -1
         setServerFrozen(member, isOn)
     }
 
-    func frozenProcessesAreGone(_ member: Int) {
-        while members[member].reasonsOfProcessesToBeFrozen > 0 {
-            members[member].reasonsOfProcessesToBeFrozen -= 1
+    func clearProcessFreezes(_ member: Int) {
+        while members[member].processFreezeCount > 0 {
+            members[member].processFreezeCount -= 1
             members[member].killedWhileFrozen += 1
             setServerFrozen(member, false)
         }
     }
 
     /// Suspends or resumes the server's processes on behalf of the agent.
-    func setHeld(_ member: Int, _ isHeld: Bool) {
-        guard members[member].isHeld != isHeld else { return }
-        members[member].isHeld = isHeld
+    func setSuspended(_ member: Int, _ isHeld: Bool) {
+        guard members[member].isSuspended != isHeld else { return }
+        members[member].isSuspended = isHeld
         setServerFrozen(member, isHeld)
     }
 
     private func setServerFrozen(_ member: Int, _ isOn: Bool) {
-        members[member].reasonsOfServerToBeFrozen += isOn ? 1 : -1
-        fleet.setFrozen(members[member].reasonsOfServerToBeFrozen > 0, ServerID(member), at: now)
+        members[member].serverFreezeCount += isOn ? 1 : -1
+        fleet.setFrozen(members[member].serverFreezeCount > 0, ServerID(member), at: now)
     }
 
     private func setDiskStalled(_ member: Int, _ isOn: Bool) {
-        members[member].reasonsOfDiskToStall += isOn ? 1 : -1
-        if !members[member].isDiskStalled, members[member].isPutDown {
-            members[member].isPutDown = false
+        members[member].diskStallCount += isOn ? 1 : -1
+        if !members[member].isDiskStalled, members[member].isKillPending {
+            members[member].isKillPending = false
             killServer(member)
         }
         fleet.setDiskStalled(members[member].isDiskStalled, ServerID(member), at: now)
@@ -145,27 +145,27 @@ extension World {
         members[member].boots += 1
         killServer(member)
         // The base backup dies with the host, and the operator removes the incomplete copy.
-        if members[member].copy != nil {
-            members[member].copy = nil
+        if members[member].baseBackupID != nil {
+            members[member].baseBackupID = nil
             try? fleet.removeData(on: ServerID(member), at: now)
         }
     }
 
     // MARK: Network
 
-    private func pairs(_ member: Int) -> [(Node, Node)] {
+    private func peerLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
         members.indices.filter { $0 != member }.flatMap { other in
-            [(Node.member(member), Node.member(other)), (Node.member(other), Node.member(member))]
+            [(NetworkNode.member(member), NetworkNode.member(other)), (NetworkNode.member(other), NetworkNode.member(member))]
         }
     }
 
-    private func storePair(_ member: Int) -> [(Node, Node)] { [(.member(member), .store), (.store, .member(member))] }
+    private func dcsLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] { [(.member(member), .dcs), (.dcs, .member(member))] }
 
     private func setUnreachable(_ member: Int, _ isOn: Bool) {
-        setBlocked(pairs(member) + storePair(member) + remotePair(member), isOn)
+        setBlocked(peerLinks(member) + dcsLinks(member) + remoteLinks(member), isOn)
     }
 
-    private func setBlocked(_ ways: [(Node, Node)], _ isOn: Bool) {
+    private func setBlocked(_ ways: [(NetworkNode, NetworkNode)], _ isOn: Bool) {
         for (from, to) in ways {
             if isOn { network.block(from, to) } else { network.unblock(from, to) }
             applyLink(from, to)
@@ -174,63 +174,63 @@ extension World {
     }
 
     private func setSlow(_ member: Int, _ extra: Duration) {
-        for (from, to) in pairs(member) + storePair(member) {
+        for (from, to) in peerLinks(member) + dcsLinks(member) {
             network.slow(from, to, by: extra)
             applyLink(from, to)
         }
     }
 
-    private func applyLink(_ from: Node, _ to: Node) {
+    private func applyLink(_ from: NetworkNode, _ to: NetworkNode) {
         guard let source = server(at: from), let target = server(at: to) else { return }
         fleet.setLink(
             from: source, to: target, isOpen: network.isOpen(from, to),
             latency: .milliseconds(1) + network.delay(from, to), at: now)
     }
 
-    private func server(at node: Node) -> ServerID? {
+    private func server(at node: NetworkNode) -> ServerID? {
         switch node {
         case .member(let index): ServerID(index)
         case .remote: remote
-        case .store: nil
+        case .dcs: nil
         }
     }
 
     // MARK: DCS
 
     func setOutage(_ isOn: Bool, _ isForgiving: Bool) {
-        storeTrouble.outages += isOn ? 1 : -1
-        guard !isOn, !storeTrouble.isOut else {
-            for member in members { member.life?.stream.isStuck = true }
+        dcsFaults.outages += isOn ? 1 : -1
+        guard !isOn, !dcsFaults.isDown else {
+            for member in members { member.incarnation?.stream.isStuck = true }
             return
         }
-        let held = storeTrouble.held
-        storeTrouble.held = []
+        let held = dcsFaults.bufferedRequests
+        dcsFaults.bufferedRequests = []
         if isForgiving {
             // The DCS servers elect a new leader.
-            storeTrouble.term += 1
-            store.extendAll(at: now)
+            dcsFaults.term += 1
+            dcs.extendAll(at: now)
         } else {
             for request in held { request() }
         }
-        change { _ in }
+        mutateDCS { _ in }
         resumeWatches()
     }
 
     // MARK: End of all faults
 
     /// Reverts tags and maintenance mode, as the operator would after all faults have ended.
-    private func heal() {
-        ambushes = []
-        trace.note(now, .world, "healed")
-        trace.say(now, .world, "from now on everything works")
+    private func restoreNormalOperation() {
+        triggers = []
+        trace.record(now, .world, "healed")
+        trace.log(now, .world, "from now on everything works")
         for index in members.indices {
-            if !members[index].tags.isEmpty, !members[index].isSpare { tag(index, [:]) }
-            if members[index].life == nil { startAgent(index) }
+            if !members[index].tags.isEmpty, !members[index].isSpare { setTags(index, [:]) }
+            if members[index].incarnation == nil { startAgent(index) }
         }
         // The delay is needed because an outage that ends at the same time might be processed after this event.
         after(.milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
         // After this delay, agents that have just returned have written their state to the DCS.
         after(.seconds(20)) { self.removeAbandonedClaim() }
-        checks.healed(self)
+        checks.beginConvergenceChecks(self)
     }
 }

@@ -14,13 +14,13 @@ struct RemoteSite {
     /// empty.
     static let archive: JSONObject = ["restore_command": "false"]
 
-    enum Part {
+    enum SiteRole {
         case primary
         /// A replica of this cluster's primary that is about to become this cluster's upstream.
         case successor
     }
 
-    var part = Part.primary
+    var role = SiteRole.primary
 }
 
 extension World {
@@ -29,10 +29,10 @@ extension World {
 
     /// The `standby_cluster` section of the dynamic configuration, or nil if the cluster is independent.
     var standbyCluster: RemoteSource? {
-        (store.cluster.configuration?.values["standby_cluster"]?.object).flatMap { RemoteSource($0) }
+        (dcs.cluster.configuration?.values["standby_cluster"]?.object).flatMap { RemoteSource($0) }
     }
 
-    func remotePair(_ member: Int) -> [(Node, Node)] {
+    func remoteLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
         plan.hasRemote ? [(.member(member), .remote), (.remote, .member(member))] : []
     }
 
@@ -47,47 +47,47 @@ extension World {
 
     /// `promote-cluster` is rejected if there is no leader.
     func promoteCluster() {
-        if store.cluster.leader != nil { patchConfiguration(["standby_cluster": nil]) }
+        if dcs.cluster.leader != nil { patchConfiguration(["standby_cluster": nil]) }
     }
 
     /// The server that takes over from this cluster first becomes its replica.
     func demoteCluster(toRemote: Bool) {
         guard standbyCluster == nil else { return }
         guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archive)]) }
-        guard let remote, site.part == .primary, let leader = leadingPrimary else { return }
+        guard let remote, site.role == .primary, let leader = leadingPrimary else { return }
         fleet.kill(remote, at: now)
         do throws(ModelFailure) {
             try fleet.removeData(on: remote, at: now)
             try fleet.beginCopy(on: remote, at: now)
             try fleet.finishCopy(on: remote, from: leader, at: now)
             try fleet.start(remote, as: .standby(of: leader), takes: .seconds(1), at: now)
-        } catch { return trace.say(now, .operatorCommand, "the other site is not ready: \(error)") }
-        site.part = .successor
-        changePlaces()
+        } catch { return trace.log(now, .operatorCommand, "the other site is not ready: \(error)") }
+        site.role = .successor
+        advanceSiteSwitchover()
     }
 
     /// The primary that holds the leader lock.
     private var leadingPrimary: ServerID? {
         fleet.advance(to: now)
-        return store.cluster.leader.flatMap { fleet.server(named: $0.name) }.flatMap {
+        return dcs.cluster.leader.flatMap { fleet.server(named: $0.name) }.flatMap {
             fleet.acceptsWrites(on: $0) ? $0 : nil
         }
     }
 
     /// Advances the site switchover every few seconds, until the second site is promoted or the time is up.
-    private func changePlaces() {
+    private func advanceSiteSwitchover() {
         after(.seconds(3)) {
-            guard let remote = self.remote, self.site.part == .successor else { return }
-            if self.now > self.begin + self.plan.healed { return self.remoteLeads(remote) }
+            guard let remote = self.remote, self.site.role == .successor else { return }
+            if self.now > self.startMoment + self.plan.faultsEnd { return self.promoteRemote(remote) }
             if let leader = self.leadingPrimary, self.standbyCluster == nil {
                 self.fleet.follow(leader, on: remote, at: self.now)
                 if self.isStreaming(remote) {
                     self.patchConfiguration(["standby_cluster": .object(RemoteSite.section)])
                 }
             } else if self.standbyCluster != nil, self.isDemoted {
-                return self.remoteLeads(remote)
+                return self.promoteRemote(remote)
             }
-            self.changePlaces()
+            self.advanceSiteSwitchover()
         }
     }
 
@@ -97,19 +97,19 @@ extension World {
 
     /// The condition that `demote-cluster` waits for: the leader is in recovery, and no member is a primary.
     private var isDemoted: Bool {
-        guard let leader = store.cluster.leader.flatMap({ fleet.server(named: $0.name) }) else { return false }
+        guard let leader = dcs.cluster.leader.flatMap({ fleet.server(named: $0.name) }) else { return false }
         return fleet[leader].phase == .standby && !members.contains { fleet.acceptsWrites(on: ServerID($0.index)) }
     }
 
-    private func remoteLeads(_ remote: ServerID) {
-        site.part = .primary
-        trace.note(now, .operatorCommand, "remote leads")
-        trace.say(now, .operatorCommand, "the other site is promoted")
+    private func promoteRemote(_ remote: ServerID) {
+        site.role = .primary
+        trace.record(now, .operatorCommand, "remote leads")
+        trace.log(now, .operatorCommand, "the other site is promoted")
         let claim = TimelineClaim(own: fleet[remote].newestTimeline, in: nil, wasStandbyCluster: true)
         do throws(ModelFailure) {
             try fleet.promote(remote, to: claim.new, takes: .milliseconds(200), at: now)
         } catch {
-            trace.say(now, .operatorCommand, "the other site can't be promoted: \(error)")
+            trace.log(now, .operatorCommand, "the other site can't be promoted: \(error)")
         }
     }
 }

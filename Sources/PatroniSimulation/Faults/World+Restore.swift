@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-struct StoreRestore: Hashable {
+struct DCSRestore: Hashable {
     /// Whether the DCS is re-created without any key.
     var isEmpty = false
     /// How long the DCS is unavailable before the restore.
@@ -14,32 +14,32 @@ struct StoreRestore: Hashable {
 
 extension World {
     /// How long an otherwise undisturbed restore is observed for invariant 11.
-    private static let observation = Duration.seconds(20)
+    private static let observationPeriod = Duration.seconds(20)
 
     /// Waits for a healthy cluster and then restores the DCS. Agents detect a restore by comparing the DCS with what
     /// they read before, so an agent that was down or isolated until the restore has no protection to test.
-    func restoreStore(_ restore: StoreRestore) {
-        guard now + restore.outage + .seconds(45) < begin + plan.healed, let backup = storeTrouble.backup else {
+    func restoreDCS(_ restore: DCSRestore) {
+        guard now + restore.outage + .seconds(45) < startMoment + plan.faultsEnd, let backup = dcsFaults.backup else {
             return
         }
-        guard activeFaults == 0, Checks.problem(self) == nil, store.cluster.failover == nil,
-            members.allSatisfy({ !$0.wasPaused && $0.life?.operatorJobs == 0 && $0.life?.isAskedToEnd == false })
-        else { return after(.seconds(5)) { self.restoreStore(restore) } }
+        guard activeFaults == 0, InvariantChecker.healthProblem(self) == nil, dcs.cluster.failover == nil,
+            members.allSatisfy({ !$0.wasPaused && $0.incarnation?.operatorJobs == 0 && $0.incarnation?.isShutdownRequested == false })
+        else { return after(.seconds(5)) { self.restoreDCS(restore) } }
         let before = disturbances
         setOutage(true, true)
         after(restore.outage) {
-            if self.disturbances == before { self.replaceStore(with: restore.isEmpty ? ModelStore() : backup, restore) }
+            if self.disturbances == before { self.replaceDCS(with: restore.isEmpty ? ModelDCS() : backup, restore) }
             self.setOutage(false, true)
         }
     }
 
     private var disturbances: Int { statistics.faults + statistics.commands }
 
-    private func replaceStore(with backup: ModelStore, _ restore: StoreRestore) {
-        trace.say(now, .fault, restore.isEmpty ? "the DCS is re-created empty" : "the DCS is restored from its backup")
+    private func replaceDCS(with backup: ModelDCS, _ restore: DCSRestore) {
+        trace.log(now, .fault, restore.isEmpty ? "the DCS is re-created empty" : "the DCS is restored from its backup")
         if restore.outage == .zero { expectPrimaryToStay() }
-        store.restore(backup)
-        checks.storeWasRestored()
+        dcs.restore(backup)
+        checks.dcsWasRestored()
         guard let delay = restore.leaderFailsAfter else { return }
         let links = [
             FaultChain.Link(.oneWay(from: 0, to: 1), for: .seconds(40)),
@@ -50,13 +50,13 @@ extension World {
 
     /// Invariant 11: a restore of the DCS does not demote a healthy primary.
     private func expectPrimaryToStay() {
-        guard let name = store.cluster.leaderName, let primary = fleet.server(named: name) else { return }
-        let (before, starts) = (disturbances, fleet[primary].starts)
-        after(Self.observation) {
+        guard let name = dcs.cluster.leaderName, let primary = fleet.server(named: name) else { return }
+        let (before, starts) = (disturbances, fleet[primary].startCount)
+        after(Self.observationPeriod) {
             self.fleet.advance(to: self.now)
             let hasStayed =
-                self.store.cluster.leaderName == name && self.fleet.acceptsWrites(on: primary)
-                && self.fleet[primary].starts == starts
+                self.dcs.cluster.leaderName == name && self.fleet.acceptsWrites(on: primary)
+                && self.fleet[primary].startCount == starts
             if self.disturbances == before, !hasStayed {
                 self.violate(.survivesRestore, "the restore of the DCS has demoted the healthy primary \(name)")
             }

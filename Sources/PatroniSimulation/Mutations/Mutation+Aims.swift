@@ -3,7 +3,7 @@
 extension Mutation {
     /// The chains by mutation name. Every history for such a mutation uses its chain, so that detection survives
     /// changes to the agent.
-    static var aimedFaults: [String: [FaultChain.Link]] {
+    static var targetedFaults: [String: [FaultChain.Link]] {
         typealias Link = FaultChain.Link
         let long = Duration.seconds(100)
         return [
@@ -11,8 +11,8 @@ extension Mutation {
             // promotion.
             "promotes-late": [
                 Link(.nodeCrash(0), for: long),
-                Link(wait: .until(.acquired(1), .seconds(1)), fault: .agentFreeze(1), lasts: .seconds(95)),
-                Link(wait: .until(.promotionTold(1), .zero), fault: .agentFreeze(1), lasts: .seconds(10)),
+                Link(wait: .until(.acquired(1), .seconds(1)), fault: .agentFreeze(1), duration: .seconds(95)),
+                Link(wait: .until(.promotionSignalled(1), .zero), fault: .agentFreeze(1), duration: .seconds(10)),
             ],
             // The primary reconnects to one sealed standby while the other one takes over.
             "seal-leaks": [

@@ -9,13 +9,13 @@ extension Mutation {
                 Set(["exit", "job", "stop-primary", "start-read-only", "wait"].map { "duplicate-member/\($0)" }))),
         Mutation(
             "trusts-any-address", "Whatever answers at a member's address counts as that member.", .incidents,
-            [.oneWriter], within: 200, .spoil(.trustsAnyAddress)),
+            [.oneWriter], within: 200, .injectedBug(.trustsAnyAddress)),
         Mutation(
             "believes-restored-lock", "A primary steps down for the holder of a restored leader lock.", .incidents,
             [.survivesRestore], within: 1000, .withoutRules(["restored-dcs/reclaim"])),
         Mutation(
             "votes-with-replayed-lsn", "A restarted replica votes without the WAL that it has not replayed.",
             .incidents,
-            [.noLostCommits], within: 200, .spoil(.votesWithReplayedLSN)),
+            [.noLostCommits], within: 200, .injectedBug(.votesWithReplayedLSN)),
     ]
 }

@@ -7,36 +7,36 @@ import PatroniPorts
 package struct Mutation: Sendable {
     let name: String
     /// The description of the bug for the table in docs/simulator.md.
-    let sentence: String
+    let summary: String
     /// The mode of the histories that reveal the bug.
-    let mode: Mode
+    let mode: HistoryMode
     /// The bug is detected if one of these invariants is violated.
     let invariants: Set<Invariant>
     /// The number of seeds within which the bug must be detected.
-    let limit: Int
+    let seedLimit: Int
     let kind: Kind
 
     enum Kind: Sendable {
         /// The names of the removed rules, as `table/rule`.
         case withoutRules(Set<String>)
-        case spoil(Spoil)
+        case injectedBug(InjectedBug)
     }
 
     init(
-        _ name: String, _ sentence: String, _ mode: Mode, _ invariants: Set<Invariant>, within limit: Int, _ kind: Kind
+        _ name: String, _ summary: String, _ mode: HistoryMode, _ invariants: Set<Invariant>, within seedLimit: Int, _ kind: Kind
     ) {
         self.name = name
-        self.sentence = sentence
+        self.summary = summary
         self.mode = mode
         self.invariants = invariants
-        self.limit = limit
+        self.seedLimit = seedLimit
         self.kind = kind
     }
 
     /// Returns the plan for a seed without the bug.
     func cleanPlan(seed: UInt64) -> HistoryPlan {
         var plan = HistoryPlan(seed: seed, mode: mode)
-        if let links = Self.aimedFaults[name] { plan.chain = FaultChain(start: .seconds(45), links: links) }
+        if let links = Self.targetedFaults[name] { plan.chain = FaultChain(start: .seconds(45), links: links) }
         return plan
     }
 
@@ -45,7 +45,7 @@ package struct Mutation: Sendable {
         var plan = cleanPlan(seed: seed)
         switch kind {
         case .withoutRules(let names): plan.rules = plan.rules.map { $0.without(names) }
-        case .spoil(let spoil): plan.spoil = spoil
+        case .injectedBug(let spoil): plan.injectedBug = spoil
         }
         return plan
     }
@@ -58,7 +58,7 @@ package struct Mutation: Sendable {
 }
 
 /// A bug outside the rules: in the agent, PostgreSQL or the DCS.
-enum Spoil: Sendable, Equatable {
+enum InjectedBug: Sendable, Equatable {
     /// A leader lock request that receives no response is treated as granted.
     case silenceIsSuccess
     /// A conditional write that receives no response is treated as rejected.
@@ -122,18 +122,18 @@ enum Spoil: Sendable, Equatable {
 
 extension Mutation {
     package static let all: [Mutation] =
-        race + leading + synchronous + sealing + successors + paused + coming + store + incidents
+        race + leading + synchronous + sealing + successors + paused + rejoining + dcs + incidents
 
     /// The mutations that no known history reveals, either because another mechanism compensates for them or because no
     /// history has the harmful timing. They prove nothing.
-    package static let unnoticed: Set<String> = [
+    package static let undetected: Set<String> = [
         "acts-unasked",
         // This one is masked by the jobs' permission checks and by the final step of each election.
         "keeps-old-sync-key",
     ]
 
     /// The mutations that the simulator must detect.
-    package static let noticed = all.filter { !unnoticed.contains($0.name) }
+    package static let detectable = all.filter { !undetected.contains($0.name) }
 
     private static let race: [Mutation] = [
         Mutation(
@@ -151,7 +151,7 @@ extension Mutation {
             within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
         Mutation(
             "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
-            [.keys, .healing], within: 500, .spoil(.createsAnyway)),
+            [.keys, .healing], within: 500, .injectedBug(.createsAnyway)),
     ]
 
     private static let leading: [Mutation] = [
@@ -165,70 +165,70 @@ extension Mutation {
             .withoutRules(["following/second-primary", "keeping-the-leader-key/demote", "leader-race/lost-as-primary"])),
         Mutation(
             "silence-is-success", "A renewal without an answer counts as granted.", .asynchronous, [.oneWriter],
-            within: 2000, .spoil(.silenceIsSuccess)),
+            within: 2000, .injectedBug(.silenceIsSuccess)),
         Mutation(
             "key-before-stop", "The key is released before PostgreSQL has stopped.", .asynchronous, [.oneWriter],
-            within: 500, .spoil(.keyBeforeStop)),
+            within: 500, .injectedBug(.keyBeforeStop)),
         Mutation(
             "silence-is-consent", "In failsafe mode silence counts as consent.", .failsafe, [.oneWriter], within: 500,
-            .spoil(.silenceIsConsent)),
+            .injectedBug(.silenceIsConsent)),
         Mutation(
             "forgets-its-promise", "In failsafe mode a member agrees, and races all the same.", .failsafe, [.oneWriter],
-            within: 500, .spoil(.forgetsItsPromise)),
+            within: 500, .injectedBug(.forgetsItsPromise)),
         Mutation(
             "stray-release", "An abandoned release frees a key that was won since.",
-            .asynchronous, [.oneWriter], within: 2000, .spoil(.strayRelease)),
+            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.strayRelease)),
         Mutation(
             "promotes-late", "The promotion happens long after the key was checked.", .asynchronous,
             [.oneWriter, .noMixing],
-            within: 2000, .spoil(.promotesLate)),
+            within: 2000, .injectedBug(.promotesLate)),
         Mutation(
             "guard-armed-late", "The fencer learns a deadline that is later than the end of the lease.", .asynchronous,
-            [.oneWriter], within: 2000, .spoil(.guardArmedLate)),
+            [.oneWriter], within: 2000, .injectedBug(.guardArmedLate)),
         Mutation(
             "spares-sessions", "The fencer ends the postmaster only, and sessions go on writing.", .asynchronous,
-            [.oneWriter], within: 2000, .spoil(.sparesSessions)),
+            [.oneWriter], within: 2000, .injectedBug(.sparesSessions)),
         Mutation(
             "misses-found-server", "A new agent takes the server that it finds running for stopped.", .asynchronous,
-            [.oneWriter], within: 2000, .spoil(.missesFoundServer)),
+            [.oneWriter], within: 2000, .injectedBug(.missesFoundServer)),
         Mutation(
             "acts-unasked", "A start that was called off, or whose lease is over, goes on.", .asynchronous,
             [.oneWriter, .noMixing],
-            within: 5000, .spoil(.actsUnasked)),
+            within: 5000, .injectedBug(.actsUnasked)),
     ]
 
     private static let synchronous: [Mutation] = [
         Mutation(
             "forgets-to-shrink", "A standby that commits no longer wait for stays in /sync.", .synchronous,
             [.noLostCommits],
-            within: 500, .spoil(.forgetsToShrink)),
+            within: 500, .injectedBug(.forgetsToShrink)),
         Mutation(
             "names-before-key", "PostgreSQL stops waiting for a standby before /sync says so.", .synchronous,
-            [.noLostCommits], within: 5000, .spoil(.namesBeforeKey)),
+            [.noLostCommits], within: 5000, .injectedBug(.namesBeforeKey)),
         Mutation(
             "confirmed-too-early", "A standby gets into /sync before it has caught up.", .synchronous,
-            [.noLostCommits], within: 2000, .spoil(.confirmedTooEarly)),
+            [.noLostCommits], within: 2000, .injectedBug(.confirmedTooEarly)),
         Mutation(
             "keeps-old-sync-key", "The new primary leaves /sync as its predecessor wrote it.", .synchronous,
-            [.noLostCommits, .keys], within: 2000, .spoil(.keepsOldSyncKey)),
+            [.noLostCommits, .keys], within: 2000, .injectedBug(.keepsOldSyncKey)),
         Mutation(
             "restarts-without-names", "A primary that comes back waits for no standby.", .synchronous, [.noLostCommits],
-            within: 2000, .spoil(.restartsWithoutNames)),
+            within: 2000, .injectedBug(.restartsWithoutNames)),
         Mutation(
             "believes-names", "Commits are believed to wait as soon as PostgreSQL shows the names.", .synchronous,
-            [.noLostCommits], within: 2000, .spoil(.believesNames)),
+            [.noLostCommits], within: 2000, .injectedBug(.believesNames)),
         Mutation(
             "silence-is-refusal", "A write of /sync without an answer counts as refused.", .synchronous,
-            [.noLostCommits, .keys], within: 5000, .spoil(.silenceIsRefusal)),
+            [.noLostCommits, .keys], within: 5000, .injectedBug(.silenceIsRefusal)),
     ]
 
     private static let sealing: [Mutation] = [
         Mutation(
             "seal-leaks", "A standby that has sealed goes on receiving and confirming.", .quorum, [.noLostCommits],
-            within: 5000, .spoil(.sealLeaks)),
+            within: 5000, .injectedBug(.sealLeaks)),
         Mutation(
             "seal-breaks", "A standby that has sealed follows the old leader again without a newer /sync.", .quorum,
-            [.noLostCommits], within: 5000, .spoil(.sealBreaks)),
+            [.noLostCommits], within: 5000, .injectedBug(.sealBreaks)),
         Mutation(
             "one-seal-too-few", "One standby takes over alone where two are needed.", .quorum, [.noLostCommits],
             within: 5000, .withoutRules(["sealed-failover/too-few-seals"])),
@@ -237,10 +237,10 @@ extension Mutation {
             .quorum, [.noLostCommits], within: 5000, .withoutRules(["sealed-failover/another-is-ahead"])),
         Mutation(
             "never-holds", "A primary that hears neither its standbys nor the store goes on accepting writes.", .quorum,
-            [.oneWriter], within: 2000, .spoil(.neverHolds)),
+            [.oneWriter], within: 2000, .injectedBug(.neverHolds)),
         Mutation(
             "seals-on-anything", "Standbys seal on a version of /sync on which the leader doesn't count on them.",
-            .sealing, [.oneWriter], within: 2000, .spoil(.sealsOnAnything)),
+            .sealing, [.oneWriter], within: 2000, .injectedBug(.sealsOnAnything)),
     ]
 
     private static let paused: [Mutation] = [
@@ -255,7 +255,7 @@ extension Mutation {
             .withoutRules(["store-silent/paused", "keeping-the-leader-key/paused"])),
     ]
 
-    private static let coming: [Mutation] = [
+    private static let rejoining: [Mutation] = [
         Mutation(
             "no-comparison", "A former primary follows without a look at where the WAL parts.", .asynchronous,
             [.healing], within: 200, .withoutRules(["recovery/compare", "following/compare"])),
@@ -267,34 +267,34 @@ extension Mutation {
             ])),
         Mutation(
             "silent-primary-stays", "A primary that doesn't answer keeps the key.", .asynchronous,
-            [.givesWay],
+            [.frozenLeaderStepsDown],
             within: 2000, .withoutRules(["not-answering/give-way"])),
         Mutation(
             "race-never-ends", "A standby leader takes what it has reported itself for another leader's.", .standby,
-            [.standbyLeader], within: 200, .spoil(.raceNeverEnds)),
+            [.standbyLeader], within: 200, .injectedBug(.raceNeverEnds)),
     ]
 
     /// Mutations of sealed failover with asynchronous replication.
     private static let successors: [Mutation] = [
         Mutation(
             "drops-successors-alone", "A leader goes on without a silent successor that the store still lists.",
-            .successors, [.oneWriter], within: 2000, .spoil(.dropsSuccessorsAlone)),
+            .successors, [.oneWriter], within: 2000, .injectedBug(.dropsSuccessorsAlone)),
         Mutation(
             "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.", .successors,
-            [.oneWriter], within: 2000, .spoil(.succeedsOnAnyList)),
+            [.oneWriter], within: 2000, .injectedBug(.succeedsOnAnyList)),
         Mutation(
             "fences-by-lease-alone", "The fencer lets a primary without an agent outlive its successors' promises.",
-            .successors, [.oneWriter], within: 2000, .spoil(.fencesByLeaseAlone)),
+            .successors, [.oneWriter], within: 2000, .injectedBug(.fencesByLeaseAlone)),
         Mutation(
             "successor-far-behind", "A successor takes over whatever it lacks.", .successors, [.boundedLoss],
             within: 2000, .withoutRules(["sealed-failover/too-far-behind"])),
     ]
 
     /// Mutations in the handling of individual DCS servers.
-    private static let store: [Mutation] = [
+    private static let dcs: [Mutation] = [
         Mutation(
             "hears-one-server",
             "A leader takes a renewal for good that one server of the store has answered, whatever the majority says.",
-            .asynchronous, [.oneWriter], within: 2000, .spoil(.hearsOneServer))
+            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.hearsOneServer))
     ]
 }

@@ -11,7 +11,7 @@ package struct MutationResult: Sendable {
         /// The bug was not detected within the seed limit.
         case missed
         /// The time ran out before the seed limit was reached.
-        case open
+        case timedOut
     }
 
     package let mutation: Mutation
@@ -24,24 +24,24 @@ extension Mutation {
     /// Runs histories with the mutation until one violates one of its invariants. `known` is a seed that has revealed
     /// it before, and is tried first. No other seed is started after `end`.
     package func run(limit: Int? = nil, known: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
-        let blueprints = Blueprints()
-        if let known, let invariant = shows(known, blueprints) {
+        let blueprints = SimulatedConfigurationCache()
+        if let known, let invariant = violatedInvariant(known, blueprints) {
             return MutationResult(mutation: self, finding: .caught(seed: known, invariant.rawValue))
         }
-        for seed in 1...UInt64(max(1, limit ?? self.limit)) {
-            if let end, SystemTime().now >= end { return MutationResult(mutation: self, finding: .open) }
-            guard let invariant = shows(seed, blueprints) else { continue }
+        for seed in 1...UInt64(max(1, limit ?? self.seedLimit)) {
+            if let end, SystemTime().now >= end { return MutationResult(mutation: self, finding: .timedOut) }
+            guard let invariant = violatedInvariant(seed, blueprints) else { continue }
             return MutationResult(mutation: self, finding: .caught(seed: seed, invariant.rawValue))
         }
         return MutationResult(mutation: self, finding: .missed)
     }
 
     /// Returns the invariant through which the seed reveals the mutation, if any.
-    private func shows(_ seed: UInt64, _ blueprints: Blueprints) -> Invariant? {
-        guard let violation = History.run(plan(seed: seed), blueprints: blueprints).violation,
+    private func violatedInvariant(_ seed: UInt64, _ blueprints: SimulatedConfigurationCache) -> Invariant? {
+        guard let violation = History.run(plan(seed: seed), configurations: blueprints).violation,
             invariants.contains(violation.invariant),
             // A history that also fails without the mutation proves nothing.
-            History.run(cleanPlan(seed: seed), blueprints: blueprints).violation == nil
+            History.run(cleanPlan(seed: seed), configurations: blueprints).violation == nil
         else { return nil }
         return violation.invariant
     }

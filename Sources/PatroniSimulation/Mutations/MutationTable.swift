@@ -7,7 +7,7 @@ struct MutationTable {
     private static let begin = "<!-- mutations: written by make mutations -->\n"
     private static let end = "<!-- end of mutations -->"
 
-    struct LostMarks: Error, CustomStringConvertible {
+    struct MissingMarkers: Error, CustomStringConvertible {
         let path: FilePath
         var description: String { "\(path) has lost the marks of its table of mutations" }
     }
@@ -21,7 +21,7 @@ struct MutationTable {
     init(in path: FilePath) throws {
         let text = try FileReading.text(path)
         guard let begin = text.firstRange(of: Self.begin), let end = text.firstRange(of: Self.end) else {
-            throw LostMarks(path: path)
+            throw MissingMarkers(path: path)
         }
         self.path = path
         (before, after) = (text[..<begin.upperBound], text[end.lowerBound...])
@@ -53,6 +53,6 @@ extension MutationResult {
         let found =
             if case .caught(let seed, let invariant) = finding { "\(invariant) | \(seed)" } else { "**none** | –" }
         return
-            "| `\(mutation.name)` | \(mutation.sentence) | \(mutation.mode.rawValue) | \(found) | \(mutation.limit) |"
+            "| `\(mutation.name)` | \(mutation.summary) | \(mutation.mode.rawValue) | \(found) | \(mutation.seedLimit) |"
     }
 }

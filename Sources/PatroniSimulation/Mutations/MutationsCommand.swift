@@ -17,7 +17,7 @@ struct MutationsCommand: ParsableCommand {
     var limit: Int?
     @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
     @Option(name: .customLong("for"), help: "Looks no longer than so much time, as 90s, 8m or 2h.")
-    var budget: Budget?
+    var budget: TimeBudget?
     @Option(
         name: .customLong("known"), help: "The document with the table of an earlier run: its seeds are tried first.")
     var known: String?
@@ -31,17 +31,17 @@ struct MutationsCommand: ParsableCommand {
         let known = try known.map { try MutationTable(in: FilePath($0)).seeds } ?? [:]
         let table = try write.map { try MutationTable(in: FilePath($0)) }
         let end = budget.map { SystemTime().now + $0.duration }
-        let mutations = (all ? Mutation.all : Mutation.noticed).filter { only.map($0.name.contains) ?? true }
-        let work = MutationWork(mutations)
+        let mutations = (all ? Mutation.all : Mutation.detectable).filter { only.map($0.name.contains) ?? true }
+        let work = MutationQueue(mutations)
         try HistoryThreads.run(jobs) { [limit] in
-            work.go { $0.run(limit: limit, known: known[$0.name], until: end) }
+            work.process { $0.run(limit: limit, known: known[$0.name], until: end) }
         }
         let results = work.results
         func names(_ finding: MutationResult.Finding) -> String {
             results.filter { $0.finding == finding }.map(\.mutation.name).joined(separator: ", ")
         }
         Output.line("\(results.count { $0.isCaught }) of \(results.count) deliberate mistakes were noticed.")
-        let open = names(.open)
+        let open = names(.timedOut)
         if !open.isEmpty {
             Output.line(
                 "No time was left to look longer for: \(open). `make mutations` looks for new seeds and keeps them.")
@@ -55,7 +55,7 @@ struct MutationsCommand: ParsableCommand {
 }
 
 /// A queue of mutations that several threads share.
-private final class MutationWork: Sendable {
+private final class MutationQueue: Sendable {
     private struct State {
         var next = 0
         var results: [MutationResult?]
@@ -71,7 +71,7 @@ private final class MutationWork: Sendable {
 
     var results: [MutationResult] { state.withLock { $0.results.compactMap(\.self) } }
 
-    func go(_ run: (Mutation) -> MutationResult) {
+    func process(_ run: (Mutation) -> MutationResult) {
         while true {
             let number = state.withLock { state in
                 defer { state.next += 1 }

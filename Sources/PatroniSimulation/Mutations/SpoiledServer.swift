@@ -9,9 +9,9 @@ import PatroniPorts
 import PatroniSupport
 
 /// Wraps the capabilities of a simulated server that a ``Spoil`` can affect, and injects that one mistake.
-struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {
+struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {
     let inner: SimulatedServer
-    let spoil: Spoil
+    let bug: InjectedBug
 
     /// The simulated server, with this wrapper in place of the affected capabilities.
     var managedServer: ManagedServer {
@@ -27,23 +27,23 @@ struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, S
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         var status = await inner.synchronousStatus(by: deadline)
         // Every replica has already confirmed LSN zero.
-        if spoil == .confirmedTooEarly { status?.position = .zero }
+        if bug == .confirmedTooEarly { status?.position = .zero }
         return status
     }
 
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
         let isRunning = inner.world.fleet[inner.id].hasPostmaster
-        let names = spoil == .restartsWithoutNames && !isRunning ? .managed(nil) : names
+        let names = bug == .restartsWithoutNames && !isRunning ? .managed(nil) : names
         try await inner.setSynchronousNames(names, by: deadline)
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        if spoil == .keyBeforeStop, mode != .immediate { _ = await inner.pass(.seconds(10)...(.seconds(20))) }
+        if bug == .keyBeforeStop, mode != .immediate { _ = await inner.cancellableDelay(.seconds(10)...(.seconds(20))) }
         try await inner.stop(mode, by: deadline)
     }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
-        if spoil == .keyBeforeStop, inner.world.fleet.acceptsWrites(on: inner.id) {
+        if bug == .keyBeforeStop, inner.world.fleet.acceptsWrites(on: inner.id) {
             return ShutdownCheckpoint(location: LSN(1))
         }
         return await inner.shutdownCheckpoint(by: deadline)
@@ -52,46 +52,46 @@ struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, S
     func promote(
         _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
-        if spoil == .raceNeverEnds, let since = inner.world.checks.leaderSince, inner.world.now - since > .seconds(60) {
+        if bug == .raceNeverEnds, let since = inner.world.checks.leaderSince, inner.world.now - since > .seconds(60) {
             let name = inner.world.members[inner.member].name
-            inner.world.change { $0.freeLeaderKey(of: name) }
+            inner.world.mutateDCS { $0.freeLeaderKey(of: name) }
             throw JobFailure("somebody has led since the members were asked")
         }
-        guard spoil == .promotesLate || spoil == .actsUnasked else {
+        guard bug == .promotesLate || bug == .actsUnasked else {
             return try await inner.promote(claim, by: deadline, onSignalled: onSignalled)
         }
-        if spoil == .promotesLate { _ = await inner.pass(.seconds(5)...(.seconds(60))) }
-        try await unasked { () throws(JobFailure) in
+        if bug == .promotesLate { _ = await inner.cancellableDelay(.seconds(5)...(.seconds(60))) }
+        try await withUnlimitedPermission { () throws(JobFailure) in
             try await inner.promote(claim, by: deadline + .seconds(60), onSignalled: onSignalled)
         }
     }
 
     func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
-        guard spoil == .actsUnasked else { return try await inner.start(start, timeout: timeout) }
-        try await unasked { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
+        guard bug == .actsUnasked else { return try await inner.start(start, timeout: timeout) }
+        try await withUnlimitedPermission { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
     }
 
     /// Runs `body` with a permission that is never cancelled and never expires.
-    private func unasked(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
-        let result = await Permission.$current.withValue(Permission()) { await Result.of(body) }
+    private func withUnlimitedPermission(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
+        let result = await JobToken.$current.withValue(JobToken()) { await Result.of(body) }
         try result.get()
     }
 
-    func suspend() async { if spoil != .neverHolds { await inner.suspend() } }
+    func suspend() async { if bug != .neverHolds { await inner.suspend() } }
     func resume(before end: Moment?) async -> Bool { await inner.resume(before: end) }
 
     func stopReceiver(by deadline: Moment) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         let upstream = world.fleet[id].upstream
-        if spoil == .sealLeaks { return }
+        if bug == .sealLeaks { return }
         try await inner.stopReceiver(by: deadline)
-        guard spoil == .sealBreaks else { return }
+        guard bug == .sealBreaks else { return }
         world.after(.milliseconds(100)) { world.fleet.follow(upstream, on: id, at: world.now) }
     }
 
-    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         var observation = await inner.observe(leaderTimeline: leaderTimeline, by: deadline)
-        if spoil == .missesFoundServer, !inner.own.hasStartedServer { observation.status = .stopped }
+        if bug == .missesFoundServer, !inner.incarnation.hasStartedServer { observation.status = .stopped }
         return observation
     }
 
@@ -101,7 +101,7 @@ struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, S
         await inner.read(leaderTimeline: leaderTimeline, by: deadline)
     }
     func checkLiveness(by deadline: Moment) async -> Liveness { await inner.checkLiveness(by: deadline) }
-    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+    func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         await inner.probeWrite(kind, by: deadline)
     }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool {

@@ -11,58 +11,58 @@ import SystemPackage
 
 struct SimulatedHost: AgentHost {
     let world: World
-    let life: Int
+    let incarnationID: Int
 
     /// Returns the member's local configuration with the current tags.
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
-        let own = world.lives[life]
-        await world.pass(own, .milliseconds(2))
+        let own = world.incarnations[incarnationID]
+        await world.suspend(own, .milliseconds(2))
         let member = world.members[own.member]
-        return LocalConfiguration(values: world.blueprints.tree(world.plan, member.configuredAs, tags: member.tags))
+        return LocalConfiguration(values: world.configurations.tree(world.plan, member.configuredAs, tags: member.tags))
     }
 
-    func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
-        await write { $0.rememberedConfiguration = (try? JSON.parse(copy.text))?.object }
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
+        await write { $0.savedConfiguration = (try? JSON.parse(copy.text))?.object }
     }
 
-    func keep(
+    func save(
         _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> String? {
         await write { $0.seal = seal }
     }
 
-    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        world.members[world.lives[life].member].seal
+    func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
+        world.members[world.incarnations[incarnationID].member].seal
     }
 
-    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write { $0.hasHadOthers = true }
     }
 
-    func hasHadOthers(in directory: FilePath) async -> Bool { world.members[world.lives[life].member].hasHadOthers }
+    func hasHadOtherMembers(in directory: FilePath) async -> Bool { world.members[world.incarnations[incarnationID].member].hasHadOthers }
 
     /// Persists the lease for the next agent, on the member's own clock.
-    func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
-        let own = world.lives[life]
+    func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
+        let own = world.incarnations[incarnationID]
         if own.isDead || world.members[own.member].isDiskStalled { return false }
         world.members[own.member].leaseNote = note
         return true
     }
 
-    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote? {
-        world.members[world.lives[life].member].leaseNote
+    func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
+        world.members[world.incarnations[incarnationID].member].leaseNote
     }
 
     // The simulator does not model log files, a service manager or credentials.
     func configureLog(_ options: LogOptions) {}
     var logBacklog: LogBacklog { LogBacklog() }
     func enter(_ phase: ServicePhase) {}
-    func renewLogins(_ configuration: AgentConfiguration) {}
+    func updateCredentials(_ configuration: AgentConfiguration) {}
 
     /// Simulates writing a file in the data directory. Returns an error message on failure.
     private func write(_ change: (inout SimulatedMember) -> Void) async -> String? {
-        let own = world.lives[life]
-        await world.pass(own, .milliseconds(3))
+        let own = world.incarnations[incarnationID]
+        await world.suspend(own, .milliseconds(3))
         if own.isDead { return "the agent is gone" }
         if world.members[own.member].isDiskStalled { return "the disk does not answer" }
         change(&world.members[own.member])
@@ -72,56 +72,56 @@ struct SimulatedHost: AgentHost {
 
 /// Callbacks that do nothing.
 struct SimulatedCallbacks: RoleCallbacks {
-    func started(as role: MemberRole) async {}
-    func stopped(as role: MemberRole) async {}
-    func restarted(as role: MemberRole) async {}
-    func reloaded(as role: MemberRole) async {}
-    func roleChanged(to role: MemberRole) async {}
+    func didStart(as role: MemberRole) async {}
+    func didStop(as role: MemberRole) async {}
+    func didRestart(as role: MemberRole) async {}
+    func didReload(as role: MemberRole) async {}
+    func didChangeRole(to role: MemberRole) async {}
     func drain() async {}
     func runPrePromote() async -> String? { nil }
 }
 
 /// Records the agent's decisions and its view of the lease.
-struct Witness: AgentWitness {
+struct SimulatedAgentObserver: AgentObserver {
     let world: World
-    let life: Int
+    let incarnationID: Int
 
-    func decided(_ verdict: Verdict, in turn: Turn) {
-        let own = world.lives[life]
+    func didDecide(_ verdict: Verdict, in cycle: Cycle) {
+        let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
         own.firstDecision = own.firstDecision ?? world.now
-        own.isPaused = turn.observation.settings.isPaused
+        own.isPaused = cycle.observation.settings.isPaused
         world.members[own.member].wasPaused = own.isPaused
-        if verdict.decision.isEndOfTurn { world.statistics.turns += 1 }
-        world.trace.note(world.now, .member(own.member), named: verdict.rule)
-        world.checks.decided(world, own, verdict, turn)
-        if world.trace.tell != nil { tell(verdict, own, turn) }
+        if verdict.decision.isEndOfCycle { world.statistics.cycles += 1 }
+        world.trace.record(world.now, .member(own.member), named: verdict.rule)
+        world.checks.checkDecision(world, own, verdict, cycle)
+        if world.trace.output != nil { logDecision(verdict, own, cycle) }
     }
 
-    private func tell(_ verdict: Verdict, _ own: Incarnation, _ turn: Turn) {
-        let isNews = world.members[own.member].lastRule != verdict.rule
-        if case .act(.renewLeaderKey, _) = verdict.decision { return }
-        if verdict.decision.isEndOfTurn { world.members[own.member].lastRule = verdict.rule }
-        guard isNews else { return }
+    private func logDecision(_ verdict: Verdict, _ own: Incarnation, _ cycle: Cycle) {
+        let isNewRule = world.members[own.member].lastRule != verdict.rule
+        if case .act(.renewLeaderLock, _) = verdict.decision { return }
+        if verdict.decision.isEndOfCycle { world.members[own.member].lastRule = verdict.rule }
+        guard isNewRule else { return }
         let text =
             switch verdict.decision {
             case .ask(let question): "asks: \(question.traceText)"
-            case .act(let action, let reason): "\(action.words): \(reason.text(turn.observation.me))"
-            case .settled(let reason, _): reason.text(turn.observation.me)
-            case .halt(let reason), .withdraw(let reason): "HALT: \(reason.text(turn.observation.me))"
+            case .act(let action, let reason): "\(action.text): \(reason.text(cycle.observation.me))"
+            case .settled(let reason, _): reason.text(cycle.observation.me)
+            case .halt(let reason), .withdraw(let reason): "HALT: \(reason.text(cycle.observation.me))"
             }
-        world.trace.say(world.now, .member(own.member), "[\(verdict.rule)] \(text)")
+        world.trace.log(world.now, .member(own.member), "[\(verdict.rule)] \(text)")
     }
 
-    func believes(in lease: Lease) {
-        let own = world.lives[life]
+    func didUpdateLease(to lease: Lease) {
+        let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
         own.lease = lease
     }
 }
 
 extension Decision {
-    var isEndOfTurn: Bool {
+    var isEndOfCycle: Bool {
         switch self {
         case .settled, .halt, .withdraw: true
         case .ask, .act: false

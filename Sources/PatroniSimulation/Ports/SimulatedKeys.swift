@@ -6,133 +6,133 @@ import PatroniPorts
 import PatroniSupport
 
 /// The DCS servers as seen from one member.
-struct SimulatedKeys: KeyServer {
+struct SimulatedKeyServer: KeyServer {
     let world: World
-    let life: Int
+    let incarnationID: Int
 
     let kind = "etcd3"
-    let abilities = StoreAbilities.transactions
-    let provesCopies = true
-    var generation: Int { own.link.generation }
-    var term: Int { isCredulous ? 0 : own.link.terms }
-    var own: Incarnation { world.lives[life] }
+    let abilities = DCSCapabilities.transactions
+    let supportsCacheValidation = true
+    var generation: Int { incarnation.link.generation }
+    var term: Int { trustsSingleServer ? 0 : incarnation.link.electionCount }
+    var incarnation: Incarnation { world.incarnations[incarnationID] }
 
     /// Whether the injected bug is active that trusts the response of any single server.
-    private var isCredulous: Bool { world.plan.spoil == .hearsOneServer }
-    private var proof: StoreAudience { isCredulous ? .anyServer : .majority }
+    private var trustsSingleServer: Bool { world.plan.injectedBug == .hearsOneServer }
+    private var quorumReadConsistency: ModelConsistency { trustsSingleServer ? .anyServer : .quorum }
 
-    static let silence = StoreFailure(.unreachable, "no answer in time")
+    static let timeoutFailure = DCSError(.unreachable, "no answer in time")
 
     /// Sends an operation to the model DCS. If no response arrives by the deadline, it might or might not have been
     /// applied.
-    private func ask<Value: Sendable>(
-        _ audience: StoreAudience = .majority, by deadline: Moment, detour: Duration = .zero,
-        _ operation: @escaping (inout ModelStore, Moment) -> Value
-    ) async throws(StoreFailure) -> StoreAnswer<Value> {
-        let own = own
+    private func request<Value: Sendable>(
+        _ audience: ModelConsistency = .quorum, by deadline: Moment, detour: Duration = .zero,
+        _ operation: @escaping (inout ModelDCS, Moment) -> Value
+    ) async throws(DCSError) -> ModelDCSResponse<Value> {
+        let own = incarnation
         let end = world.members[own.member].clock.global(deadline)
-        if audience == .majority, world.isHung(own.link.server) { await leaveServer(own, by: end) }
+        if audience == .quorum, world.isHung(own.link.server) { await timeOutAndSwitchServer(own, by: end) }
         let server = own.link.server
         // A cancelled request is no longer awaited, but it might still arrive.
-        let answer: StoreAnswer<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
-            world.sendToStore(from: own.member, by: end, detour: detour) { [world] arrived in
-                guard arrived else { return world.answer(own, number, StoreAnswer<Value>?.none) }
-                let answer = world.answer(of: server, for: audience, operation)
-                world.sendFromStore(to: own.member, by: end) { arrived in
-                    world.answer(own, number, arrived ? StoreAnswer<Value>?.some(answer) : nil)
+        let answer: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
+            world.sendToDCS(from: own.member, by: end, detour: detour) { [world] arrived in
+                guard arrived else { return world.complete(own, number, ModelDCSResponse<Value>?.none) }
+                let answer = world.response(of: server, for: audience, operation)
+                world.sendFromDCS(to: own.member, by: end) { arrived in
+                    world.complete(own, number, arrived ? ModelDCSResponse<Value>?.some(answer) : nil)
                 }
             }
         }
-        guard let answer else { throw Self.silence }
-        own.link.hear(answer.term)
+        guard let answer else { throw Self.timeoutFailure }
+        own.link.observeTerm(answer.term)
         return answer
     }
 
     /// Waits for a quorum response that never arrives, and then switches to another server.
-    private func leaveServer(_ own: Incarnation, by end: Moment) async {
+    private func timeOutAndSwitchServer(_ own: Incarnation, by end: Moment) async {
         let server = own.link.server
-        let patience = min(end, world.now + max(.seconds(1), (end - world.now) / StoreLink.servers))
-        await world.sleep(own, until: patience)
-        if !Task.isCancelled { own.link.leave(server) }
+        let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.servers))
+        await world.sleep(own, until: attemptDeadline)
+        if !Task.isCancelled { own.link.switchServer(from: server) }
     }
 
     // MARK: Sessions
 
-    func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
-        try await ask(by: deadline) { store, now in
-            SessionGrant(id: store.grant(ttl, at: now), validity: ttl, revision: nil)
+    func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
+        try await request(by: deadline) { dcs, now in
+            SessionGrant(id: dcs.grant(ttl, at: now), validity: ttl, revision: nil)
         }.value
     }
 
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
-    ) async throws(StoreFailure) -> SessionGrant? {
-        let answer = try await ask(.leader, by: deadline) { store, now in
-            (ttl: store.keepAlive(id, at: now), leads: store.cluster.leader?.session == id)
+    ) async throws(DCSError) -> SessionGrant? {
+        let answer = try await request(.leader, by: deadline) { dcs, now in
+            (ttl: dcs.keepAlive(id, at: now), leads: dcs.cluster.leader?.session == id)
         }
-        if answer.value.ttl != nil, answer.value.leads { world.happened(.renewed(own.member)) }
+        if answer.value.ttl != nil, answer.value.leads { world.fireTriggers(.renewed(incarnation.member)) }
         return answer.value.ttl.map { SessionGrant(id: id, validity: $0, revision: answer.revision) }
     }
 
     // MARK: Keys
 
-    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
-        try await ask(isNewest ? proof : .anyServer, by: deadline) { store, _ in store.read() }.value
+    func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
+        try await request(isNewest ? quorumReadConsistency : .anyServer, by: deadline) { dcs, _ in dcs.read() }.value
     }
 
-    func glance(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyGlance {
-        try await ask(proof, by: deadline) { store, _ in store.glance(after: revision) }.value
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck {
+        try await request(quorumReadConsistency, by: deadline) { dcs, _ in dcs.checkForChanges(after: revision) }.value
     }
 
-    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
-        let (world, member) = (world, own.member)
-        let strays = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors].contains(
+    func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
+        let (world, member) = (world, incarnation.member)
+        let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors].contains(
             write.key)
-        defer { happened(write) }
-        let written = try await ask(
-            by: deadline, detour: strays ? world.storeTrouble.strayWrites[member] ?? .zero : .zero
+        defer { fireTriggers(write) }
+        let written = try await request(
+            by: deadline, detour: isDelayable ? world.dcsFaults.delayedWrites[member] ?? .zero : .zero
         ) {
-            store, _ in
-            let old = store.cluster.sync
-            let written = store.write(write)
-            if write.key == ClusterKey.sync, !store.cluster.sync.standbys.allSatisfy(old.hasStandby) {
-                world.happened(.syncGrown(member))
+            dcs, _ in
+            let old = dcs.cluster.sync
+            let written = dcs.write(write)
+            if write.key == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
+                world.fireTriggers(.syncGrown(member))
             }
             return written
         }.value
         if case .done = written, case .put(ClusterKey.leader, _, _)? = write.operations.first {
-            world.happened(.acquired(member))
+            world.fireTriggers(.acquired(member))
         }
         return written
     }
 
     /// Fires the triggers for a write, whether or not its response arrives.
-    private func happened(_ write: KeyWrite) {
+    private func fireTriggers(_ write: KeyWrite) {
         if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
-            world.happened(.syncWritten(own.member))
+            world.fireTriggers(.syncWritten(incarnation.member))
         }
-        if write.operations.last == .delete(ClusterKey.leader) { world.happened(.released(own.member)) }
+        if write.operations.last == .delete(ClusterKey.leader) { world.fireTriggers(.released(incarnation.member)) }
     }
 
     // MARK: Watching
 
     func watch(
-        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
-    ) async throws(StoreFailure) {
-        let (world, own) = (world, own)
+        from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
+    ) async throws(DCSError) {
+        let (world, own) = (world, incarnation)
         let server = own.link.server
-        let number = try await ask(.anyServer, by: deadline) { store, _ in
+        let number = try await request(.anyServer, by: deadline) { dcs, _ in
             let number = own.stream.begin(at: server)
-            world.send([.created, .events(store.events(from: revision))], to: own)
+            world.send([.created, .events(dcs.events(from: revision))], to: own)
             return number
         }.value
         while let message = await world.nextMessage(own, of: number) { if !take(message) { return } }
-        throw Self.silence
+        throw Self.timeoutFailure
     }
 
     // MARK: Lifecycle
 
-    func use(_ timings: StoreTimings) async { own.timings = timings }
+    func use(_ timings: DCSTimings) async { incarnation.timings = timings }
     func close() async {}
 }
 
@@ -146,21 +146,21 @@ struct SimulatedStream {
     /// Whether a message could not be sent. Later ones cannot overtake it, so the connection hangs until it breaks.
     var isStuck = false
     /// When the last message in transit arrives.
-    var arrives = Moment(nanoseconds: 0)
-    private var heard: [KeyMessage] = []
+    var lastArrival = Moment(nanoseconds: 0)
+    private var inbox: [KeyWatchMessage] = []
     /// The ticket of a waiting reader.
     private var reader: Int?
 
     mutating func begin(at server: Int) -> Int {
         number += 1
         self.server = server
-        (isOpen, isStuck, heard, reader) = (true, false, [], nil)
+        (isOpen, isStuck, inbox, reader) = (true, false, [], nil)
         return number
     }
 
     /// Adds messages and returns the ticket of a waiting reader.
-    mutating func hear(_ messages: [KeyMessage]) -> Int? {
-        heard += messages
+    mutating func receive(_ messages: [KeyWatchMessage]) -> Int? {
+        inbox += messages
         return reader.take()
     }
 
@@ -170,33 +170,33 @@ struct SimulatedStream {
         return reader.take()
     }
 
-    mutating func next() -> KeyMessage? { heard.isEmpty ? nil : heard.removeFirst() }
-    mutating func listen(_ ticket: Int) { reader = ticket }
+    mutating func next() -> KeyWatchMessage? { inbox.isEmpty ? nil : inbox.removeFirst() }
+    mutating func registerReader(_ ticket: Int) { reader = ticket }
 }
 
 extension World {
     /// Sends messages on one stream, preserving their order.
-    func send(_ messages: [KeyMessage], to life: Incarnation) {
-        guard network.isOpen(.store, .member(life.member)), !life.stream.isStuck else {
+    func send(_ messages: [KeyWatchMessage], to life: Incarnation) {
+        guard network.isOpen(.dcs, .member(life.member)), !life.stream.isStuck else {
             life.stream.isStuck = true
             return
         }
         let number = life.stream.number
-        life.stream.arrives = max(life.stream.arrives, now + hop(.store, .member(life.member)))
-        at(life.stream.arrives) {
+        life.stream.lastArrival = max(life.stream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
+        at(life.stream.lastArrival) {
             life.deliver {
                 guard !life.isDead, life.stream.number == number else { return }
-                if let ticket = life.stream.hear(messages) { self.answer(life, ticket, ()) }
+                if let ticket = life.stream.receive(messages) { self.complete(life, ticket, ()) }
             }
         }
     }
 
     /// Returns the next message, or nil if the stream has ended.
-    func nextMessage(_ life: Incarnation, of number: Int) async -> KeyMessage? {
+    func nextMessage(_ life: Incarnation, of number: Int) async -> KeyWatchMessage? {
         while !life.isDead, !Task.isCancelled, life.stream.number == number {
             if let message = life.stream.next() { return message }
             guard life.stream.isOpen else { return nil }
-            await waitUnlessCancelled(life, otherwise: ()) { life.stream.listen($0) }
+            await waitUnlessCancelled(life, otherwise: ()) { life.stream.registerReader($0) }
         }
         return nil
     }
@@ -204,14 +204,14 @@ extension World {
     /// Closes hanging watch connections that can be re-established, so that their clients reconnect.
     func resumeWatches() {
         for member in members {
-            guard let life = member.life, !life.isDead, life.stream.isStuck, !storeTrouble.isOut,
+            guard let life = member.incarnation, !life.isDead, life.stream.isStuck, !dcsFaults.isDown,
                 !isHung(life.stream.server),
-                network.isOpen(.store, .member(member.index)), network.isOpen(.member(member.index), .store)
+                network.isOpen(.dcs, .member(member.index)), network.isOpen(.member(member.index), .dcs)
             else { continue }
             let number = life.stream.number
-            after(chance.duration(.milliseconds(10)...(.seconds(1)))) {
+            after(random.duration(.milliseconds(10)...(.seconds(1)))) {
                 guard !life.isDead, life.stream.number == number else { return }
-                life.deliver { if let ticket = life.stream.end() { self.answer(life, ticket, ()) } }
+                life.deliver { if let ticket = life.stream.end() { self.complete(life, ticket, ()) } }
             }
         }
     }

@@ -6,62 +6,62 @@ import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-struct SimulatedPeers: Peers {
+struct SimulatedPeers: PeerClient {
     let world: World
-    let life: Int
+    let incarnationID: Int
 
-    private var own: Incarnation { world.lives[life] }
+    private var incarnation: Incarnation { world.incarnations[incarnationID] }
 
-    func status(of asked: [Member], by deadline: Moment) async -> [PeerStatus] {
-        let own = own
-        let silent = asked.map { PeerStatus(name: $0.name, answer: nil) }
-        if asked.isEmpty { return silent }
-        if await isAnsweredByOtherCluster(asked.map(\.name)) {
-            let answer = PeerAnswer(isInRecovery: true, position: LSN(1), timeline: nil)
-            return asked.map { PeerStatus(name: $0.name, answer: answer) }
+    func status(of targets: [Member], by deadline: Moment) async -> [PeerStatus] {
+        let own = incarnation
+        let unanswered = targets.map { PeerStatus(name: $0.name, response: nil) }
+        if targets.isEmpty { return unanswered }
+        if await isAnsweredByOtherCluster(targets.map(\.name)) {
+            let answer = PeerResponse(isInRecovery: true, position: LSN(1), timeline: nil)
+            return targets.map { PeerStatus(name: $0.name, response: answer) }
         }
         let end = world.members[own.member].clock.global(deadline)
-        let heard = await world.wait(own, otherwise: silent) { number in
-            let poll = Poll(silent)
-            world.at(end) { world.answer(own, number, poll.found) }
-            for (place, member) in asked.enumerated() {
-                world.ask(own.member, member.name) { answer in
-                    poll.found[place].answer = answer
-                    poll.open.remove(place)
-                    if poll.open.isEmpty { world.answer(own, number, poll.found) }
+        let heard = await world.wait(own, otherwise: unanswered) { number in
+            let poll = Poll(unanswered)
+            world.at(end) { world.complete(own, number, poll.results) }
+            for (place, member) in targets.enumerated() {
+                world.requestStatus(own.member, member.name) { answer in
+                    poll.results[place].response = answer
+                    poll.pending.remove(place)
+                    if poll.pending.isEmpty { world.complete(own, number, poll.results) }
                 }
             }
         }
         let words = heard.map { peer in
-            "\(peer.name) \(peer.answer.map { "at \($0.position.map { "\($0)" } ?? "no position")" } ?? "is silent")"
+            "\(peer.name) \(peer.response.map { "at \($0.position.map { "\($0)" } ?? "no position")" } ?? "is silent")"
         }
-        world.trace.say(world.now, .member(own.member), "hears: \(words.joined(separator: ", "))")
+        world.trace.log(world.now, .member(own.member), "hears: \(words.joined(separator: ", "))")
         return heard
     }
 
     /// Retries the request to all members until each one has responded.
-    func failsafe(
-        _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
+    func requestFailsafeConsent(
+        _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
-        if world.plan.spoil == .forgetsItsPromise { return await consentWithoutPromise(of: circle, by: deadline) }
-        let own = own
+        if world.plan.injectedBug == .forgetsItsPromise { return await consentWithoutPromise(of: circle, by: deadline) }
+        let own = incarnation
         let names = circle.keys.sorted()
-        let silence: FailsafeReply.Answer =
-            world.plan.spoil == .silenceIsConsent ? .accepted(nil, for: nil) : .silent("no answer in time")
-        let silent = names.map { FailsafeReply(name: $0, answer: silence) }
+        let silence: FailsafeReply.Response =
+            world.plan.injectedBug == .silenceIsConsent ? .accepted(nil, for: nil) : .unreachable("no answer in time")
+        let unanswered = names.map { FailsafeReply(name: $0, response: silence) }
         if names.isEmpty { return [] }
         if await isAnsweredByOtherCluster(names) {
-            return names.map { FailsafeReply(name: $0, answer: .accepted(nil, for: nil)) }
+            return names.map { FailsafeReply(name: $0, response: .accepted(nil, for: nil)) }
         }
         let end = world.members[own.member].clock.global(deadline)
-        return await world.wait(own, otherwise: silent) { number in
-            let poll = Poll(silent)
-            world.at(end) { world.answer(own, number, poll.found) }
+        return await world.wait(own, otherwise: unanswered) { number in
+            let poll = Poll(unanswered)
+            world.at(end) { world.complete(own, number, poll.results) }
             for (place, name) in names.enumerated() {
-                world.askFailsafe(own.member, name, notice, until: end) { answer in
-                    guard poll.open.remove(place) != nil else { return }
-                    poll.found[place].answer = answer
-                    if poll.open.isEmpty { world.answer(own, number, poll.found) }
+                world.requestFailsafe(own.member, name, notice, until: end) { answer in
+                    guard poll.pending.remove(place) != nil else { return }
+                    poll.results[place].response = answer
+                    if poll.pending.isEmpty { world.complete(own, number, poll.results) }
                 }
             }
         }
@@ -69,53 +69,53 @@ struct SimulatedPeers: Peers {
 
     /// Implements an injected bug: every member that responds consents without making a promise.
     private func consentWithoutPromise(of circle: [MemberName: String], by deadline: Moment) async -> [FailsafeReply] {
-        let members = world.store.cluster.members.filter { circle[$0.name] != nil }
+        let members = world.dcs.cluster.members.filter { circle[$0.name] != nil }
         return await status(of: members, by: deadline).map {
-            FailsafeReply(name: $0.name, answer: $0.isReachable ? .accepted(nil, for: nil) : .silent("no answer"))
+            FailsafeReply(name: $0.name, response: $0.isReachable ? .accepted(nil, for: nil) : .unreachable("no answer"))
         }
     }
 
-    func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
-        let own = own
+    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
+        let own = incarnation
         let end = world.members[own.member].clock.global(deadline)
         var hearing: [MemberName] = []
         for member in members {
             let heard: MemberName? = await world.wait(own, otherwise: nil) { number in
-                world.at(end) { world.answer(own, number, MemberName?.none) }
-                world.askWhomItHears(own.member, member.name) { world.answer(self.own, number, $0) }
+                world.at(end) { world.complete(own, number, MemberName?.none) }
+                world.requestHeartbeatLeader(own.member, member.name) { world.complete(self.incarnation, number, $0) }
             }
             if heard == leader { hearing.append(member.name) }
         }
         return hearing
     }
 
-    func heartbeat(
+    func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatAnswer? {
-        if await isAnsweredByOtherCluster([member.name]) { return .promised(Heartbeat.promise) }
-        let version = world.plan.spoil == .sealsOnAnything ? world.store.cluster.sync.version : version
-        let own = own
+    ) async -> HeartbeatResponse? {
+        if await isAnsweredByOtherCluster([member.name]) { return .promised(Heartbeat.promiseDuration) }
+        let version = world.plan.injectedBug == .sealsOnAnything ? world.dcs.cluster.sync.version : version
+        let own = incarnation
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: nil) { number in
-            world.at(end) { world.answer(own, number, HeartbeatAnswer?.none) }
-            world.sendHeartbeat(own.member, member.name, of: leader, on: version) { world.answer(self.own, number, $0) }
+            world.at(end) { world.complete(own, number, HeartbeatResponse?.none) }
+            world.sendHeartbeat(own.member, member.name, of: leader, on: version) { world.complete(self.incarnation, number, $0) }
         }
     }
 
-    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {
-        for member in members { world.sendFarewell(own.member, member.name, of: leader) }
+    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {
+        for member in members { world.sendFarewell(incarnation.member, member.name, of: leader) }
     }
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
 
     /// The simulator does not model a Citus coordinator.
-    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
     /// Simulated members serve no REST pages.
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
 
     /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.ports.status.current.identity
+        guard world.members[incarnation.member].reachesOtherCluster, let sender = incarnation.agent?.ports.status.current.identity
         else {
             return false
         }
@@ -125,20 +125,20 @@ struct SimulatedPeers: Peers {
             let other = PeerIdentity(scope: scope, name: name, systemIdentifiers: [SystemIdentifier("9999999999")])
             return PeerIdentity(headerValue: sender.peer(named: name).headerValue).mismatch(with: other) != nil
         }
-        if isMisdirected, world.plan.spoil != .trustsAnyAddress { return false }
-        await world.pass(own, .milliseconds(1))
+        if isMisdirected, world.plan.injectedBug != .trustsAnyAddress { return false }
+        await world.suspend(incarnation, .milliseconds(1))
         return true
     }
 
     /// Collects responses as they arrive.
     private final class Poll<Answer> {
-        var found: [Answer]
+        var results: [Answer]
         /// The indexes of the members that have not responded yet.
-        var open: Set<Int>
+        var pending: Set<Int>
 
-        init(_ silent: [Answer]) {
-            found = silent
-            open = Set(silent.indices)
+        init(_ unanswered: [Answer]) {
+            results = unanswered
+            pending = Set(unanswered.indices)
         }
     }
 }
@@ -150,64 +150,64 @@ extension World {
     ) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         send(from: from, to: to) { [self] in
-            guard let life = members[to].life, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
+            guard let life = members[to].incarnation, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
             arrive(to, life.number, agent)
         }
     }
 
     /// Simulates `GET /patroni`. There is no reply if the network or the other agent fails.
-    func ask(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerAnswer?) -> Void) {
+    func requestStatus(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerResponse?) -> Void) {
         request(from, name) { [self] to, life, agent in
-            lastQuestion += 1
-            let question = lastQuestion
-            questions[question] = reply
+            lastRequestID += 1
+            let requestID = lastRequestID
+            statusReplyHandlers[requestID] = reply
             Task { @Sendable in
                 let reading = await AgentBackend(agent: agent).readServer()
-                answerPeer(life, to, from, agent.ports.status.current.with(reading), question)
+                sendStatusReply(life, to, from, agent.ports.status.current.with(reading), requestID)
             }
         }
     }
 
-    private func answerPeer(
-        _ life: Int, _ to: Int, _ from: Int, _ snapshot: StatusSnapshot, _ question: Int
+    private func sendStatusReply(
+        _ life: Int, _ to: Int, _ from: Int, _ snapshot: StatusSnapshot, _ requestID: Int
     ) {
-        guard let reply = questions.removeValue(forKey: question), !lives[life].isDead else { return }
+        guard let reply = statusReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.local(now)))
         // A member that reports no LSN is treated as unreachable, as in MemberClient.
-        let answer = page["xlog"]?.object == nil ? nil : PeerAnswer(statusPage: page)
+        let answer = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
         send(from: to, to: from) { reply(answer) }
     }
 
     /// Simulates `POST /failsafe`, which is retried every second until a reply arrives.
-    func askFailsafe(
-        _ from: Int, _ name: MemberName, _ notice: FailsafeNotice, until end: Moment,
-        _ reply: @escaping (FailsafeReply.Answer) -> Void
+    func requestFailsafe(
+        _ from: Int, _ name: MemberName, _ notice: FailsafeRequest, until end: Moment,
+        _ reply: @escaping (FailsafeReply.Response) -> Void
     ) {
         guard members.contains(where: { $0.name == name }), now < end else { return }
         let attempt = Attempt()
         after(.seconds(1)) {
-            if !attempt.isAnswered { self.askFailsafe(from, name, notice, until: end, reply) }
+            if !attempt.isAnswered { self.requestFailsafe(from, name, notice, until: end, reply) }
         }
         request(from, name) { [self] to, life, agent in
-            lastQuestion += 1
-            let question = lastQuestion
-            promises[question] = { answer in
+            lastRequestID += 1
+            let requestID = lastRequestID
+            failsafeReplyHandlers[requestID] = { answer in
                 attempt.isAnswered = true
                 reply(answer)
             }
             Task { @Sendable in
                 let answer = await agent.handleFailsafe(notice)
-                promise(life, to, from, answer, question)
+                sendFailsafeReply(life, to, from, answer, requestID)
             }
         }
     }
 
     /// Simulates `GET /heartbeat`.
-    func askWhomItHears(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
+    func requestHeartbeatLeader(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
                 let heard = await agent.responsiveLeader
-                if !lives[life].isDead { send(from: to, to: from) { reply(heard) } }
+                if !incarnations[life].isDead { send(from: to, to: from) { reply(heard) } }
             }
         }
     }
@@ -215,12 +215,12 @@ extension World {
     /// Simulates `POST /heartbeat`.
     func sendHeartbeat(
         _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?,
-        _ reply: @escaping @Sendable (HeartbeatAnswer?) -> Void
+        _ reply: @escaping @Sendable (HeartbeatResponse?) -> Void
     ) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
                 let answer = await agent.handleHeartbeat(from: leader, version: version)
-                if !lives[life].isDead { send(from: to, to: from) { reply(answer) } }
+                if !incarnations[life].isDead { send(from: to, to: from) { reply(answer) } }
             }
         }
     }
@@ -228,25 +228,25 @@ extension World {
     func sendFarewell(_ from: Int, _ name: MemberName, of leader: MemberName) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         // The connection belongs to the current agent, so a restarted one does not receive the message.
-        let life = members[to].life
+        let life = members[to].incarnation
         send(from: from, to: to) { [self] in
-            guard let life, members[to].life === life, !life.isDead, !life.isFrozen, let agent = life.agent else {
+            guard let life, members[to].incarnation === life, !life.isDead, !life.isFrozen, let agent = life.agent else {
                 return
             }
             Task { @Sendable in await agent.handleStepDown(of: leader) }
         }
     }
 
-    private func promise(_ life: Int, _ to: Int, _ from: Int, _ answer: FailsafeAnswer, _ question: Int) {
-        guard let reply = promises.removeValue(forKey: question), !lives[life].isDead else { return }
-        let said: FailsafeReply.Answer =
+    private func sendFailsafeReply(_ life: Int, _ to: Int, _ from: Int, _ answer: FailsafeConsent, _ requestID: Int) {
+        guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
+        let response: FailsafeReply.Response =
             switch answer {
             case .accepted(let position, let time): .accepted(position, for: time)
             case .refused(let refusal): .refused(refusal.traceText)
             }
-        trace.note(now, .member(to), "failsafe")
-        trace.say(now, .member(to), "tells \(members[from].name) about failsafe mode: \(said.traceText)")
-        send(from: to, to: from) { reply(said) }
+        trace.record(now, .member(to), "failsafe")
+        trace.log(now, .member(to), "tells \(members[from].name) about failsafe mode: \(response.traceText)")
+        send(from: to, to: from) { reply(response) }
     }
 
     private final class Attempt {
@@ -256,7 +256,7 @@ extension World {
     /// Sends a message between members. A lost message has no effect.
     private func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard network.isOpen(.member(from), .member(to)) else { return }
-        let delay = chance.duration(.microseconds(200)...(.milliseconds(2)))
+        let delay = random.duration(.microseconds(200)...(.milliseconds(2)))
         after(delay + network.delay(.member(from), .member(to))) {
             if self.network.isOpen(.member(from), .member(to)) { arrive() }
         }

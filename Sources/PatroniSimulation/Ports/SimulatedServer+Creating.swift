@@ -9,30 +9,30 @@ import PatroniSupport
 
 extension SimulatedServer {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
-        guard await pass(.seconds(1)...(.seconds(3))) else { throw JobFailure("called off") }
-        if isStalled { throw JobFailure("initdb failed") }
-        try model { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
+        guard await cancellableDelay(.seconds(1)...(.seconds(3))) else { throw JobFailure("called off") }
+        if isDiskStalled { throw JobFailure("initdb failed") }
+        try withFleet { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
         let isPrimary = { world.fleet[id].phase == .primary }
-        guard await until(time.now + .seconds(3600), { isPrimary() || !world.fleet[id].hasPostmaster }), isPrimary()
+        guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.fleet[id].hasPostmaster }), isPrimary()
         else {
             throw JobFailure("PostgreSQL ended before it accepted writes; its own log tells why")
         }
     }
 
     func setAsideFailedBootstrap() async {
-        if own.isDead { return }
+        if incarnation.isDead { return }
         world.killServer(member)
         try? world.fleet.removeData(on: id, at: world.now)
-        world.members[member].rememberedConfiguration = nil
+        world.members[member].savedConfiguration = nil
         world.members[member].seal = nil
     }
 
     func removeDataDirectory() async throws(JobFailure) {
-        await work(.milliseconds(50)...(.seconds(1)))
-        try ask()
-        try model { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
-        world.members[member].rememberedConfiguration = nil
+        await simulateDiskWrite(.milliseconds(50)...(.seconds(1)))
+        try checkPermission()
+        try withFleet { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
+        world.members[member].savedConfiguration = nil
     }
 
     func clone(from source: Member?) async throws(JobFailure) {
@@ -49,15 +49,15 @@ extension SimulatedServer {
 
     /// Takes a base backup. It continues if the agent dies, and it ends if it is cancelled.
     private func copy(_ from: ServerID) async throws(JobFailure) {
-        if isStalled { throw JobFailure("nothing can be written") }
-        try model { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
+        if isDiskStalled { throw JobFailure("nothing can be written") }
+        try withFleet { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
         let copy = world.beginCopy(member, from: from)
-        let isEnded = await until(time.now + .seconds(36_000)) {
-            world.members[member].copy != copy
+        let isEnded = await waitUntil(time.now + .seconds(36_000)) {
+            world.members[member].baseBackupID != copy
         }
-        if own.isDead { throw JobFailure("the agent is gone") }
-        if !isEnded { world.members[member].copy = nil }
-        if case .holds = world.fleet.directory(of: id) { return }
+        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if !isEnded { world.members[member].baseBackupID = nil }
+        if case .initialized = world.fleet.directory(of: id) { return }
         world.killServer(member)
         try? world.fleet.removeData(on: id, at: world.now)
         throw JobFailure(isEnded ? "no replica could be created" : "the creation of the replica was cancelled")
@@ -70,10 +70,10 @@ extension SimulatedServer {
     func divergence(from remote: RemoteSource) async -> Divergence { await divergence(from: server(of: remote)) }
 
     private func divergence(from other: ServerID?) async -> Divergence {
-        guard await pass(.milliseconds(30)...(.milliseconds(300))), let other else { return .unknown("called off") }
-        if isStalled { return .unknown("the control data can't be read") }
+        guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else { return .unknown("called off") }
+        if isDiskStalled { return .unknown("the control data can't be read") }
         let found = world.fleet.divergence(of: id, from: other, at: world.now)
-        tell("compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).words)")
+        log("compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).text)")
         return found
     }
 
@@ -86,16 +86,16 @@ extension SimulatedServer {
     func rewind(from remote: RemoteSource) async -> RewindOutcome {
         let other = server(of: remote)
         if let other, !world.fleet.isReachable(other, from: id) || !world.fleet.checkpoint(other, at: world.now) {
-            return .notNow("the remote primary does not answer")
+            return .postponed("the remote primary does not answer")
         }
         return await rewind(from: other)
     }
 
     private func rewind(from other: ServerID?) async -> RewindOutcome {
-        guard await pass(.seconds(1)...(.seconds(8))), let other else { return .cancelled }
-        if isStalled { return .failed("nothing can be written", isFinal: false) }
+        guard await cancellableDelay(.seconds(1)...(.seconds(8))), let other else { return .cancelled }
+        if isDiskStalled { return .failed("nothing can be written", isFinal: false) }
         let outcome = world.fleet.rewind(id, from: other, at: world.now)
-        tell("pg_rewind from \(world.fleet[other].name): \(outcome.words)")
+        log("pg_rewind from \(world.fleet[other].name): \(outcome.text)")
         return outcome
     }
 }

@@ -7,20 +7,20 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    static let refusal = LoginRefusal(.login, "FATAL: password authentication failed")
+    static let refusal = LoginRefusal(.credentials, "FATAL: password authentication failed")
 
     /// Neither condition applies in a history with an ``InjectedBug``.
-    private var hasHardTimes: Bool { world.plan.spoil == nil }
-    var isRefusing: Bool { hasHardTimes && world.members[member].reasonsToRefuse > 0 }
+    private var allowsAdverseConditions: Bool { world.plan.injectedBug == nil }
+    var rejectsLogins: Bool { allowsAdverseConditions && world.members[member].loginFaultCount > 0 }
     /// How long a promotion replays WAL first. The replay continues regardless of what happens to the agent.
-    var replayTime: Duration { hasHardTimes ? world.members[member].replayTakes : .zero }
+    var replayTime: Duration { allowsAdverseConditions ? world.members[member].replayDuration : .zero }
     var isPromoting: Bool { world.fleet[id].phase.isPromoting }
 
     /// The model's status, adjusted for a rejected login and for the progress of a long replay.
     var status: ServerStatus {
         let status = world.fleet.status(of: id)
         guard case .running(var running) = status else { return status }
-        if isRefusing { running.refusal = Self.refusal }
+        if rejectsLogins { running.refusal = Self.refusal }
         if isPromoting, case .standby(var progress) = running.recovery, let end = world.members[member].replayEnds,
             end > world.now
         {

@@ -8,58 +8,58 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    func model<Value>(_ body: (inout ModelFleet) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {
-        if own.isDead { throw JobFailure("the agent is gone") }
+    func withFleet<Value>(_ body: (inout ModelFleet) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {
+        if incarnation.isDead { throw JobFailure("the agent is gone") }
         do throws(ModelFailure) { return try body(&world.fleet) } catch { throw JobFailure(error.description) }
     }
 
-    func tell(_ text: @autoclosure () -> String) { world.trace.say(world.now, .member(member), text()) }
+    func log(_ text: @autoclosure () -> String) { world.trace.log(world.now, .member(member), text()) }
 
     // MARK: Starting
 
     func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
-        await work(.milliseconds(20)...(.milliseconds(400)))
+        await simulateDiskWrite(.milliseconds(20)...(.milliseconds(400)))
         let role: ServerRole
         switch start {
         case .primary: role = .primary
         case .standby(let upstream): role = .standby(of: target(upstream))
         }
-        try ask(asPrimary: role == .primary)
+        try checkPermission(asPrimary: role == .primary)
         try await launch(role, timeout: timeout)
     }
 
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.fleet[id].files?.state.isUnclean ?? false
         let takes = world.startTime(afterCrash: isCrashed)
-        if role != .primary || !own.knowsNames {
-            try model { fleet throws(ModelFailure) in try fleet.setNames(nil, on: id, at: world.now) }
+        if role != .primary || !incarnation.hasSynchronousNames {
+            try withFleet { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
         }
-        try model { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
-        world.trace.note(world.now, .member(member), "started")
-        own.hasStartedServer = true
+        try withFleet { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
+        world.trace.record(world.now, .member(member), "started")
+        incarnation.hasStartedServer = true
         let upstream = if case .standby(let server?) = role { " of \(world.fleet[server].name)" } else { "" }
-        tell("PostgreSQL starts as a \(role == .primary ? "primary" : "standby")\(upstream)")
+        log("PostgreSQL starts as a \(role == .primary ? "primary" : "standby")\(upstream)")
         let deadline = time.now + timeout
-        _ = await until(deadline) {
+        _ = await waitUntil(deadline) {
             switch world.fleet[id].phase {
             case .starting: false
             default: true
             }
         }
-        if own.isDead { throw JobFailure("the agent is gone") }
+        if incarnation.isDead { throw JobFailure("the agent is gone") }
         if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended while starting; its own log tells why") }
         let isOpen = if case .starting = world.fleet[id].phase { false } else { true }
-        if role == .primary { try endIfTooLate(isOpen: isOpen) }
-        if isOpen { return world.happened(.started(member)) }
+        if role == .primary { try killIfPermissionExpired(isOpen: isOpen) }
+        if isOpen { return world.fireTriggers(.started(member)) }
         if Task.isCancelled { throw JobFailure("called off while starting") }
     }
 
-    func endIfTooLate(isOpen: Bool) throws(JobFailure) {
-        let (permission, now) = (Permission.current, time.now)
-        let isLate = permission.isPrimaryOver(at: now) || permission.isCalledOff && !isOpen
+    func killIfPermissionExpired(isOpen: Bool) throws(JobFailure) {
+        let (permission, now) = (JobToken.current, time.now)
+        let isLate = permission.isLeaseExpired(at: now) || permission.isCancelled && !isOpen
         guard permission.isPrimaryLimited, isLate, world.fleet[id].hasPostmaster else { return }
-        tell("PostgreSQL became a primary too late and is killed")
-        world.putDown(member)
+        log("PostgreSQL became a primary too late and is killed")
+        world.sendSIGKILL(member)
         throw JobFailure("PostgreSQL was stopped again")
     }
 
@@ -67,66 +67,66 @@ extension SimulatedServer {
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         world.fleet.advance(to: world.now)
-        guard world.fleet[id].hasPostmaster, !own.isDead else { return }
-        try ask()
-        world.happened(.stopOrdered(member))
-        tell("PostgreSQL is stopped, \(mode.rawValue)")
+        guard world.fleet[id].hasPostmaster, !incarnation.isDead else { return }
+        try checkPermission()
+        world.fireTriggers(.stopRequested(member))
+        log("PostgreSQL is stopped, \(mode.rawValue)")
         world.fleet.stop(id, mode, takes: world.stopTime(), at: world.now)
         // An immediate stop does not wait for the disk.
-        if mode == .immediate, isStalled, !world.fleet[id].isFrozen { world.putDown(member) }
+        if mode == .immediate, isDiskStalled, !world.fleet[id].isFrozen { world.sendSIGKILL(member) }
         let now = time.now
         let end = deadline ?? now + .seconds(100_000)
         // Processes stopped by SIGSTOP cannot shut down. Unless the stop is immediate, they get some time to resume.
-        let patience = mode == .immediate ? .milliseconds(250) : StopSupervision.patience
+        let timeout = mode == .immediate ? .milliseconds(250) : StopSupervision.stallTimeout
         let isGone = { world.fleet[id].phase == .stopped }
-        if await until(min(now + patience, end), isGone) { return noteStopped() }
-        if await until(end, { isGone() || world.fleet[id].isFrozen }), isGone() { return noteStopped() }
+        if await waitUntil(min(now + timeout, end), isGone) { return recordStop() }
+        if await waitUntil(end, { isGone() || world.fleet[id].isFrozen }), isGone() { return recordStop() }
         let isFrozen = world.fleet[id].isFrozen
-        guard !own.isDead, !Task.isCancelled, isFrozen || mode == .immediate else {
+        guard !incarnation.isDead, !Task.isCancelled, isFrozen || mode == .immediate else {
             throw JobFailure("PostgreSQL has not stopped in time")
         }
-        tell("PostgreSQL is killed")
-        world.putDown(member)
+        log("PostgreSQL is killed")
+        world.sendSIGKILL(member)
     }
 
-    private func noteStopped() { world.trace.note(world.now, .member(member), "stopped") }
+    private func recordStop() { world.trace.record(world.now, .member(member), "stopped") }
 
     // MARK: Role changes
 
     func promote(
         _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
-        await work(.milliseconds(1)...(.milliseconds(10)))
-        try ask(asPrimary: true)
-        world.checks.agentPromotes(world, own)
+        await simulateDiskWrite(.milliseconds(1)...(.milliseconds(10)))
+        try checkPermission(asPrimary: true)
+        world.checks.recordPromotionRequest(world, incarnation)
         let replay = isPromoting ? .zero : replayTime
         let takes = replay + world.promotionTime()
-        try model { fleet throws(ModelFailure) in
+        try withFleet { fleet throws(ModelFailure) in
             try fleet.promote(id, to: claim.new, takes: takes, at: world.now)
         }
-        world.trace.note(world.now, .member(member), "promoted")
-        tell("PostgreSQL is told to promote")
+        world.trace.record(world.now, .member(member), "promoted")
+        log("PostgreSQL is told to promote")
         if replay > .zero {
             world.members[member].replayEnds = world.now + replay
-            tell("PostgreSQL has \(replay.inSeconds) s to replay before it is a primary")
+            log("PostgreSQL has \(replay.inSeconds) s to replay before it is a primary")
         }
-        world.happened(.promotionTold(member))
+        world.fireTriggers(.promotionSignalled(member))
         await onSignalled()
-        _ = await until(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
-        if own.isDead { throw JobFailure("the agent is gone") }
+        _ = await waitUntil(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
+        if incarnation.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.fleet[id].phase == .primary
-        try endIfTooLate(isOpen: isPrimary)
-        if isPrimary { return world.happened(.promoted(member)) }
+        try killIfPermissionExpired(isOpen: isPrimary)
+        if isPrimary { return world.fireTriggers(.promoted(member)) }
         if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended during the promotion") }
-        if Permission.current.isCalledOff { throw JobFailure("called off during the promotion") }
-        world.putDown(member)
+        if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
+        world.sendSIGKILL(member)
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
     }
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
-        if isRefusing { throw JobFailure("\(Self.refusal)") }
-        guard await pass(.milliseconds(20)...(.seconds(1))) else { throw JobFailure("called off") }
-        let isWritten = await until(deadline) {
+        if rejectsLogins { throw JobFailure("\(Self.refusal)") }
+        guard await cancellableDelay(.milliseconds(20)...(.seconds(1))) else { throw JobFailure("called off") }
+        let isWritten = await waitUntil(deadline) {
             world.fleet.checkpoint(id, at: world.now) || !world.fleet[id].hasPostmaster
         }
         guard isWritten, world.fleet[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
@@ -134,30 +134,30 @@ extension SimulatedServer {
 
     /// Each process is signalled separately, so a concurrent suspend and resume can interleave.
     func suspend() async {
-        setHeld(true)
-        await take(.microseconds(100)...(.milliseconds(5)))
-        setHeld(true)
+        setSuspended(true)
+        await uninterruptibleDelay(.microseconds(100)...(.milliseconds(5)))
+        setSuspended(true)
     }
 
     func resume(before end: Moment?) async -> Bool {
-        await take(.microseconds(100)...(.milliseconds(5)))
+        await uninterruptibleDelay(.microseconds(100)...(.milliseconds(5)))
         if let end, time.now >= end { return false }
-        setHeld(false)
+        setSuspended(false)
         return true
     }
 
-    private func setHeld(_ isHeld: Bool) {
-        if own.isDead || world.members[member].isHeld == isHeld || isHeld && !world.fleet[id].hasPostmaster { return }
-        tell(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
-        if !isHeld { world.checks.agentLetsGoOn(world, own) }
-        world.setHeld(member, isHeld)
+    private func setSuspended(_ isHeld: Bool) {
+        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.fleet[id].hasPostmaster { return }
+        log(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
+        if !isHeld { world.checks.checkResume(world, incarnation) }
+        world.setSuspended(member, isHeld)
     }
 
     func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
 
     func isReachable(_ other: Member, by deadline: Moment) async -> Bool {
         guard let server = world.fleet.server(named: other.name) else { return false }
-        await take(.microseconds(300)...(.milliseconds(3)))
+        await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
         world.fleet.advance(to: world.now)
         if world.fleet.isReachable(server, from: id) { return true }
         // A closed port fails immediately. Otherwise the attempt lasts until the deadline.
@@ -173,10 +173,10 @@ extension SimulatedServer {
             try await start(.standby(upstream), timeout: .seconds(60))
             return
         }
-        await work(.milliseconds(5)...(.milliseconds(50)))
-        try ask()
+        await simulateDiskWrite(.milliseconds(5)...(.milliseconds(50)))
+        try checkPermission()
         let target = target(upstream)
-        tell("PostgreSQL follows \(upstream.member?.name.text ?? "nobody")")
-        try model { fleet throws(ModelFailure) in fleet.follow(target, on: id, at: world.now) }
+        log("PostgreSQL follows \(upstream.member?.name.text ?? "nobody")")
+        try withFleet { fleet throws(ModelFailure) in fleet.follow(target, on: id, at: world.now) }
     }
 }

@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 extension SimulatedServer {
-    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? { nil }
+    func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
@@ -31,18 +31,18 @@ extension SimulatedServer {
 
     private static let upgradeFailure = JobFailure("this server cannot be upgraded")
 
-    func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
+    func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
         UpgradeReport([UpgradeFinding(.obstacle, Self.upgradeFailure.explanation)])
     }
     func prepareUpgrade(
-        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) { throw Self.upgradeFailure }
     func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult { throw Self.upgradeFailure }
     func activateUpgradedCluster() async throws(JobFailure) {}
     func rollBackUpgrade() async throws(JobFailure) {}
     func recoverInterruptedUpgrade() async {}
     func analyze(by deadline: Moment) async throws(JobFailure) {}
-    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
+    func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion

@@ -5,30 +5,30 @@ import PatroniSupport
 
 struct SimulatedTime: TimeSource {
     let world: World
-    let life: Int
+    let incarnationID: Int
 
-    private var own: Incarnation { world.lives[life] }
+    private var incarnation: Incarnation { world.incarnations[incarnationID] }
 
     var now: Moment {
-        let own = own
-        return own.isDead ? own.ghostNow : world.members[own.member].clock.local(world.now)
+        let own = incarnation
+        return own.isDead ? own.timeAfterDeath : world.members[own.member].clock.local(world.now)
     }
 
-    var wallTime: WallTime { world.members[own.member].clock.wall(world.now) }
+    var wallTime: WallTime { world.members[incarnation.member].clock.wall(world.now) }
 
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
-        let own = own
+        let own = incarnation
         // A dead agent's clock advances only while it waits.
-        if own.isDead { return sleeper(deadline, ring) }
+        if own.isDead { return taskAlarm(deadline, ring) }
         let number = world.setAlarm(own, at: world.members[own.member].clock.global(deadline), ring)
-        return Alarm { [world, life] in _ = world.lives[life].redeem(number) }
+        return Alarm { [world, incarnationID] in _ = world.incarnations[incarnationID].redeem(number) }
     }
 
     func sleep(until deadline: Moment) async {
-        let own = own
+        let own = incarnation
         if own.isDead {
-            own.ghostNow = max(own.ghostNow + .milliseconds(1), min(deadline, own.ghostNow + .seconds(3600)))
-            await world.runOut(own)
+            own.timeAfterDeath = max(own.timeAfterDeath + .milliseconds(1), min(deadline, own.timeAfterDeath + .seconds(3600)))
+            await world.stepDeadAgent(own)
             return
         }
         let end = world.members[own.member].clock.global(deadline)

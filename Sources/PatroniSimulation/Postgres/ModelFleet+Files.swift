@@ -9,17 +9,17 @@ extension ModelFleet {
     package mutating func createDatabase(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].files == nil else { throw ModelFailure("the data directory is not empty") }
-        servers[id.index].hasDebris = false
-        databases += 1
-        guard let identifier = SystemIdentifier("\(7_000_000_000_000_000_000 + databases)") else { return }
+        servers[id.index].hasIncompleteCopy = false
+        databaseCount += 1
+        guard let identifier = SystemIdentifier("\(7_000_000_000_000_000_000 + databaseCount)") else { return }
         let start = LSN(0x100_0000)
         let writer = newWriter()
         servers[id.index].files = ModelFiles(
             identifier: identifier, state: .shutDown, checkpoint: start, checkpointTimeline: Timeline(1),
-            log: ModelLog(writer: writer, start: start), replayed: start, knownTimeline: Timeline(1))
+            log: ModelWAL(writer: writer, start: start), replayed: start, knownTimeline: Timeline(1))
         servers[id.index].ownWriter = writer
-        servers[id.index].keptFrom = start
-        servers[id.index].track.restart(at: now, start)
+        servers[id.index].oldestRetainedLSN = start
+        servers[id.index].lsnHistory.restart(at: now, start)
     }
 
     /// Starts a base backup. The directory is unusable until it finishes.
@@ -28,33 +28,33 @@ extension ModelFleet {
         guard servers[id.index].phase == .stopped, servers[id.index].files == nil else {
             throw ModelFailure("the data directory is not empty")
         }
-        servers[id.index].hasDebris = true
+        servers[id.index].hasIncompleteCopy = true
     }
 
     /// Completes a base backup, including the WAL that was written during it.
     package mutating func finishCopy(on id: ServerID, from source: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
-        guard isReachable(source, from: id), let theirs = servers[source.index].files else {
+        guard isReachable(source, from: id), let otherState = servers[source.index].files else {
             throw ModelFailure("the server to copy from does not answer")
         }
-        guard servers[id.index].hasDebris, servers[id.index].isWorking, servers[source.index].isWorking else {
+        guard servers[id.index].hasIncompleteCopy, servers[id.index].canWrite, servers[source.index].canWrite else {
             throw ModelFailure("the copy can't be written")
         }
-        var files = theirs
+        var files = otherState
         files.hasBackupLabel = true
-        files.replayed = theirs.checkpoint
-        files.minimumRecoveryEnd = theirs.log.end
-        files.minimumRecoveryTimeline = theirs.log.timeline
-        place(files, on: id.index, keptFrom: servers[source.index].keptFrom)
+        files.replayed = otherState.checkpoint
+        files.minimumRecoveryEnd = otherState.log.end
+        files.minimumRecoveryTimeline = otherState.log.timeline
+        install(files, on: id.index, keptFrom: servers[source.index].oldestRetainedLSN)
     }
 
-    private mutating func place(_ files: ModelFiles, on index: Int, keptFrom: LSN) {
+    private mutating func install(_ files: ModelFiles, on index: Int, keptFrom: LSN) {
         servers[index].files = files
-        servers[index].hasDebris = false
+        servers[index].hasIncompleteCopy = false
         servers[index].ownWriter = nil
-        servers[index].keptFrom = keptFrom
+        servers[index].oldestRetainedLSN = keptFrom
         servers[index].slots = []
-        servers[index].track.restart(at: now, files.log.end)
+        servers[index].lsnHistory.restart(at: now, files.log.end)
     }
 
     /// Removes the contents of the data directory unconditionally.
@@ -62,13 +62,13 @@ extension ModelFleet {
         advance(to: moment)
         guard servers[id.index].phase == .stopped else { throw ModelFailure("the server is running") }
         servers[id.index].files = nil
-        servers[id.index].hasDebris = false
+        servers[id.index].hasIncompleteCopy = false
         servers[id.index].slots = []
     }
 
     /// Returns whether a connection from the host of `other` reaches `server` and is accepted.
     package func isReachable(_ server: ServerID, from other: ServerID) -> Bool {
-        servers[server.index].phase.isOpen && !servers[server.index].isFrozen
+        servers[server.index].phase.acceptsConnections && !servers[server.index].isFrozen
             && (server == other || areLinked(server.index, other.index))
     }
 
@@ -82,54 +82,54 @@ extension ModelFleet {
             return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
         guard isReachable(leader, from: id), servers[leader.index].phase == .primary,
-            let theirs = servers[leader.index].files
+            let otherState = servers[leader.index].files
         else { return .unknown("the leader is not accessible, or still in recovery") }
-        let (history, ownHistory) = (theirs.log.history, servers[id.index].files?.log.history)
-        var verdict = DivergenceCheck.judge(
-            local, leaderTimeline: theirs.log.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: theirs.log.end)
-        if let part = DivergenceCheck.shared(
-            local, leaderTimeline: theirs.log.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: theirs.log.end)
+        let (history, ownHistory) = (otherState.log.history, servers[id.index].files?.log.history)
+        var verdict = DivergenceCheck.evaluate(
+            local, leaderTimeline: otherState.log.timeline, history: history, ownHistory: ownHistory,
+            leaderEnd: otherState.log.end)
+        if let part = DivergenceCheck.lastCommonRange(
+            local, leaderTimeline: otherState.log.timeline, history: history, ownHistory: ownHistory,
+            leaderEnd: otherState.log.end)
         {
-            verdict = DivergenceCheck.judge(verdict, bytes: bytes(of: part, id.index, leader.index), of: part)
+            verdict = DivergenceCheck.evaluate(verdict, bytes: compareWAL(of: part, id.index, leader.index), of: part)
         }
         if case .dependsOnCheckpointEnd(let switchpoint) = verdict {
-            verdict = DivergenceCheck.judge(checkpointEnd: servers[id.index].end, switchpoint: switchpoint)
+            verdict = DivergenceCheck.evaluate(checkpointEnd: servers[id.index].end, switchpoint: switchpoint)
         }
-        if verdict == .same, servers[id.index].phase == .stopped {
+        if verdict == .notDiverged, servers[id.index].phase == .stopped {
             removeForeignLog(after: local, id.index, leader.index)
         }
         switch verdict {
-        case .same: return .none
+        case .notDiverged: return .none
         case .diverged: return .diverged
-        case .forked(let why): return .needsCopy(why)
+        case .forked(let why): return .needsReinit(why)
         case .unknown(let why): return .unknown(why)
         case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
         }
     }
 
     /// Compares the WAL contents of both servers, provided that the leader still has that WAL.
-    private func bytes(of part: SharedLog, _ index: Int, _ leader: Int) -> LogComparison {
-        guard let mine = servers[index].files?.log, let theirs = servers[leader].files?.log,
-            servers[leader].keptFrom < part.end
+    private func compareWAL(of part: TimelineRange, _ index: Int, _ leader: Int) -> WALComparison {
+        guard let ownState = servers[index].files?.log, let otherState = servers[leader].files?.log,
+            servers[leader].oldestRetainedLSN < part.end
         else { return .unknown("the leader's WAL is gone") }
-        return mine.commonEnd(with: theirs) >= part.end ? .equal : .different(at: part.begin)
+        return ownState.commonEnd(with: otherState) >= part.end ? .equal : .different(at: part.begin)
     }
 
     /// Removes WAL that was received but not replayed, unless the leader has it too.
     private mutating func removeForeignLog(after local: LocalPosition, _ index: Int, _ leader: Int) {
-        guard let mine = servers[index].files?.log, let theirs = servers[leader].files?.log,
-            mine.timeline > local.timeline
+        guard let ownState = servers[index].files?.log, let otherState = servers[leader].files?.log,
+            ownState.timeline > local.timeline
         else { return }
-        let pieces = DivergenceCheck.unreplayed(
-            after: local, newest: mine.timeline, mine.history, leaderTimeline: theirs.timeline, history: theirs.history)
-        let isForeign = pieces.map { $0.contains { !mine.agrees(with: theirs, on: $0.timeline) } } ?? true
+        let pieces = DivergenceCheck.unreplayedRanges(
+            after: local, newest: ownState.timeline, ownState.history, leaderTimeline: otherState.timeline, history: otherState.history)
+        let isForeign = pieces.map { $0.contains { !ownState.agrees(with: otherState, on: $0.timeline) } } ?? true
         guard isForeign else { return }
-        let log = mine.upTo(local.timeline)
+        let log = ownState.upTo(local.timeline)
         servers[index].files?.log = log
         servers[index].files?.knownTimeline = log.timeline
-        servers[index].track.restart(at: now, log.end)
+        servers[index].lsnHistory.restart(at: now, log.end)
     }
 
     private mutating func localPosition(_ index: Int) -> LocalPosition? {
@@ -139,14 +139,14 @@ extension ModelFleet {
         }
         guard servers[index].phase == .stopped else { return nil }
         if let position = LocalPosition(controlData(of: files)) { return position }
-        guard recoverAlone(index) else { return nil }
+        guard recoverInSingleUserMode(index) else { return nil }
         return servers[index].files.flatMap { LocalPosition(controlData(of: $0)) }
     }
 
     /// Runs crash recovery in single-user mode. It ends with a checkpoint even on a former replica, and no other server
     /// has that record.
-    private mutating func recoverAlone(_ index: Int) -> Bool {
-        guard let files = servers[index].files, servers[index].isWorking, !files.hasBackupLabel else { return false }
+    private mutating func recoverInSingleUserMode(_ index: Int) -> Bool {
+        guard let files = servers[index].files, servers[index].canWrite, !files.hasBackupLabel else { return false }
         if files.log.writer != servers[index].ownWriter {
             let writer = newWriter()
             servers[index].files?.log.begin(writer, files.log.timeline)
@@ -176,40 +176,40 @@ extension ModelFleet {
         advance(to: moment)
         let index = id.index
         guard isReachable(leader, from: id), servers[leader.index].phase == .primary,
-            let theirs = servers[leader.index].files
-        else { return .notNow("the leader is not accessible, or still in recovery") }
+            let otherState = servers[leader.index].files
+        else { return .postponed("the leader is not accessible, or still in recovery") }
         guard servers[index].phase == .stopped else { return .failed("the server is running", isFinal: false) }
-        if servers[index].files?.state.isUnclean == true, !recoverAlone(index) {
+        if servers[index].files?.state.isUnclean == true, !recoverInSingleUserMode(index) {
             return .failed("crash recovery in single user mode failed", isFinal: true)
         }
-        guard let mine = servers[index].files, mine.identifier == theirs.identifier else {
+        guard let ownState = servers[index].files, ownState.identifier == otherState.identifier else {
             return .failed("pg_rewind can't be used on this server", isFinal: true)
         }
-        guard servers[index].isWorking, servers[leader.index].isWorking else {
+        guard servers[index].canWrite, servers[leader.index].canWrite else {
             return .failed("nothing gets written", isFinal: false)
         }
-        if theirs.checkpointTimeline == mine.checkpointTimeline {
+        if otherState.checkpointTimeline == ownState.checkpointTimeline {
             // pg_rewind compares the timeline IDs in the two control files and finds no difference.
-            return theirs.checkpointTimeline == theirs.log.timeline
+            return otherState.checkpointTimeline == otherState.log.timeline
                 ? .failed("our timeline has the same number as the leader's", isFinal: true)
-                : .notNow("leader has not run a checkpoint yet")
+                : .postponed("leader has not run a checkpoint yet")
         }
-        if theirs.checkpointTimeline != theirs.log.timeline {
+        if otherState.checkpointTimeline != otherState.log.timeline {
             // The leader's control file predates its promotion, so pg_rewind finds no difference.
             return .rewound
         }
-        if mine.log.apparentCommonEnd(with: theirs.log) > mine.log.commonEnd(with: theirs.log) {
+        if ownState.log.apparentCommonEnd(with: otherState.log) > ownState.log.commonEnd(with: otherState.log) {
             // pg_rewind would have kept data that the leader never had.
-            mixings.append(ModelMixing(standby: id, upstream: leader))
+            mixedWALEvents.append(ModelMixedWAL(standby: id, upstream: leader))
         }
-        var files = theirs
+        var files = otherState
         files.hasBackupLabel = true
         files.state = .inArchiveRecovery
-        files.replayed = mine.log.commonEnd(with: theirs.log)
-        files.minimumRecoveryEnd = theirs.log.end
-        files.minimumRecoveryTimeline = theirs.log.timeline
-        place(files, on: index, keptFrom: servers[leader.index].keptFrom)
-        append(to: leader.index, upTo: LSN(theirs.log.end.rawValue + Self.endOfRecoveryRecord))
+        files.replayed = ownState.log.commonEnd(with: otherState.log)
+        files.minimumRecoveryEnd = otherState.log.end
+        files.minimumRecoveryTimeline = otherState.log.timeline
+        install(files, on: index, keptFrom: servers[leader.index].oldestRetainedLSN)
+        append(to: leader.index, upTo: LSN(otherState.log.end.rawValue + Self.endOfRecoveryRecord))
         return .rewound
     }
 }

@@ -9,15 +9,15 @@ extension ModelFleet {
         let passed = target - now
         guard passed > 0 else { return }
         now = target
-        for index in order {
+        for index in flowOrder {
             if servers[index].phase == .primary {
                 write(index, passed)
             } else if servers[index].phase.hasReceiver {
                 receive(index, passed)
             }
         }
-        for index in order where servers[index].phase.hasSenders {
-            confirm(index)
+        for index in flowOrder where servers[index].phase.hasSenders {
+            receiveFeedback(index)
             if servers[index].phase == .primary { acknowledge(index) }
         }
     }
@@ -28,10 +28,10 @@ extension ModelFleet {
 
     /// Simulates the application's writes. Each client waits for its commit before writing more.
     private mutating func write(_ index: Int, _ passed: Int64) {
-        guard servers[index].isWorking, servers[index].files != nil else { return }
+        guard servers[index].canWrite, servers[index].files != nil else { return }
         let own = servers[index].end
         var end = LSN(own.rawValue + Self.bytes(settings.writeRate, passed))
-        if let limit = acknowledgeable(index), limit.rawValue < .max - settings.window {
+        if let limit = acknowledgeableLSN(index), limit.rawValue < .max - settings.window {
             end = max(own, min(end, LSN(limit.rawValue + settings.window)))
         }
         append(to: index, upTo: end)
@@ -39,41 +39,41 @@ extension ModelFleet {
 
     mutating func append(to index: Int, upTo end: LSN) {
         servers[index].append(upTo: end, at: now)
-        if end.rawValue > servers[index].keptFrom.rawValue + settings.keptLog { recycle(index) }
+        if end.rawValue > servers[index].oldestRetainedLSN.rawValue + settings.walKeepSize { recycle(index) }
     }
 
     /// Returns the LSN up to which commits could be acknowledged with the current connections, or nil if none can be.
-    private func acknowledgeable(_ index: Int) -> LSN? {
+    private func acknowledgeableLSN(_ index: Int) -> LSN? {
         if !servers[index].commitsWait { return LSN(.max) }
-        let found = confirmed(index) { sender in
+        let found = confirmedLSN(index) { sender in
             isFlowing(sender, from: index) ? LSN(.max) : sender.flushed
         }
-        return max(found ?? .zero, acknowledged(on: index))
+        return max(found ?? .zero, acknowledgedLSN(on: index))
     }
 
     /// Returns the LSN up to which PostgreSQL acknowledges commits, or nil if it acknowledges none. If commits are
     /// synchronous but no standby is named, nothing releases them.
-    func confirmed(_ index: Int, _ position: (ModelSender) -> LSN) -> LSN? {
+    func confirmedLSN(_ index: Int, _ position: (ModelSender) -> LSN) -> LSN? {
         guard servers[index].commitsWait else { return LSN(.max) }
-        return servers[index].rule.isNobody
+        return servers[index].rule.isEmpty
             ? nil : servers[index].rule.acknowledged(servers[index].senders, position)
     }
 
-    private func acknowledged(on index: Int) -> LSN {
+    private func acknowledgedLSN(on index: Int) -> LSN {
         guard let branch = servers.span[index].files?.log.branch else { return .zero }
         return max(ledger[branch.writer.number].acknowledged, branch.start)
     }
 
     private mutating func receive(_ index: Int, _ passed: Int64) {
-        if !servers[index].isWorking { return collect(index) }
+        if !servers[index].canWrite { return bufferWhileFrozen(index) }
         defer { replay(index) }
-        guard case .connected(let number, _) = servers[index].receiver.state, hears(index),
+        guard case .connected(let number, _) = servers[index].receiver.state, isReceiving(index),
             let source = servers[index].upstream?.index
         else { return }
         servers[index].receiver.state = .connected(number: number, lastHeard: now)
         guard let place = servers[source].senders.firstIndex(where: { $0.number == number })
         else { return }
-        var target = servers.span[source].track.position(at: now - link(source, index).latency)
+        var target = servers.span[source].lsnHistory.position(at: now - link(source, index).latency)
         if !link(index, source).isOpen {
             // Without acknowledgements the connection's buffers fill up.
             target = min(target, LSN(servers[source].senders[place].flushed.rawValue + settings.window))
@@ -88,39 +88,39 @@ extension ModelFleet {
             let reach = LSN(own.rawValue + Self.bytes(settings.bandwidth, passed))
             if reach < target { end = reach } else { servers[source].senders[place].isStreaming = true }
         }
-        servers[index].track.hold(until: now - passed)
-        take(index, from: source, upTo: end)
+        servers[index].lsnHistory.hold(until: now - passed)
+        copyWAL(index, from: source, upTo: end)
     }
 
     /// Buffers WAL for a frozen server. Its kernel keeps receiving until the connection's buffers are full.
-    private mutating func collect(_ index: Int) {
+    private mutating func bufferWhileFrozen(_ index: Int) {
         guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
             !servers[source].isFrozen, link(source, index).isOpen,
             servers[source].senders.contains(where: { $0.number == number }), let log = servers[source].files?.log
         else { return }
         let own = servers[index].end
         let target = min(
-            servers[source].track.position(at: now - link(source, index).latency),
+            servers[source].lsnHistory.position(at: now - link(source, index).latency),
             LSN(own.rawValue + settings.window))
         if target > own { servers[index].receiver.unread = log.upTo(target) }
     }
 
     /// Reads the buffered WAL after the server has resumed.
-    mutating func readCollected(_ index: Int) {
-        guard servers[index].isWorking, let unread = servers[index].receiver.unread else { return }
+    mutating func readBufferedWAL(_ index: Int) {
+        guard servers[index].canWrite, let unread = servers[index].receiver.unread else { return }
         servers[index].receiver.unread = nil
-        guard servers[index].phase.hasReceiver, let log = servers[index].files?.log, log.isBeginning(of: unread) else {
+        guard servers[index].phase.hasReceiver, let log = servers[index].files?.log, log.isPrefix(of: unread) else {
             return
         }
-        servers[index].files?.log.take(unread, upTo: unread.end)
+        servers[index].files?.log.adopt(unread, upTo: unread.end)
         servers[index].receiver.hasReceived = true
         append(to: index, upTo: servers[index].end)
         replay(index)
     }
 
-    private mutating func take(_ index: Int, from source: Int, upTo end: LSN) {
+    private mutating func copyWAL(_ index: Int, from source: Int, upTo end: LSN) {
         guard let log = servers.span[source].files?.log else { return }
-        servers[index].take(log, upTo: end)
+        servers[index].receive(log, upTo: end)
         append(to: index, upTo: servers[index].end)
     }
 
@@ -129,21 +129,21 @@ extension ModelFleet {
     }
 
     /// Delivers the replicas' feedback to their upstream.
-    private mutating func confirm(_ index: Int) {
+    private mutating func receiveFeedback(_ index: Int) {
         guard !servers[index].isFrozen else { return }
         for place in servers[index].senders.indices {
             let sender = servers[index].senders[place]
-            guard answers(sender, of: index) else { continue }
-            let heard = servers.span[sender.standby].track.position(at: now - link(sender.standby, index).latency)
+            guard isReplying(sender, of: index) else { continue }
+            let heard = servers.span[sender.standby].lsnHistory.position(at: now - link(sender.standby, index).latency)
             let replayed = servers.span[sender.standby].files?.replayed ?? .zero
-            servers[index].senders[place].hear(heard, replayed, at: now)
+            servers[index].senders[place].recordFeedback(heard, replayed, at: now)
         }
     }
 
     /// Acknowledges the commits that satisfy the synchronous replication rule. An acknowledgement is final.
     mutating func acknowledge(_ index: Int) {
-        guard servers[index].isWorking, let branch = servers.span[index].files?.log.branch,
-            let found = confirmed(index, { $0.flushed })
+        guard servers[index].canWrite, let branch = servers.span[index].files?.log.branch,
+            let found = confirmedLSN(index, { $0.flushed })
         else { return }
         let position = min(found, branch.end)
         let writer = branch.writer.number
@@ -151,22 +151,22 @@ extension ModelFleet {
         // timeline.
         guard position > ledger[writer].acknowledged, position > branch.start else { return }
         ledger[writer].acknowledged = position
-        if isPromising, servers[index].isSynchronous, !ledger[writer].isGivenUp {
-            ledger[writer].promised = position
+        if guaranteesCommits, servers[index].isSynchronous, !ledger[writer].isAbandoned {
+            ledger[writer].guaranteed = position
         }
     }
 
     /// Removes old WAL segments, except those that slots retain (max_slot_wal_keep_size is disabled).
     mutating func recycle(_ index: Int) {
         let end = servers[index].end.rawValue
-        guard end > settings.keptLog else { return }
-        var horizon = LSN(end - settings.keptLog)
+        guard end > settings.walKeepSize else { return }
+        var horizon = LSN(end - settings.walKeepSize)
         for slot in servers[index].slots { horizon = min(horizon, position(of: slot, on: index)) }
-        servers[index].keptFrom = max(servers[index].keptFrom, horizon)
+        servers[index].oldestRetainedLSN = max(servers[index].oldestRetainedLSN, horizon)
     }
 
     func position(of slot: ModelSlot, on index: Int) -> LSN {
-        guard let sender = servers[index].senders.last(where: { $0.standby == slot.owner }) else { return slot.restart }
-        return max(slot.restart, sender.flushed)
+        guard let sender = servers[index].senders.last(where: { $0.standby == slot.owner }) else { return slot.restartLSN }
+        return max(slot.restartLSN, sender.flushed)
     }
 }

@@ -30,13 +30,13 @@ extension ModelFleet {
             servers[index].files?.minimumRecoveryEnd = files.checkpoint
             servers[index].files?.minimumRecoveryTimeline = files.checkpointTimeline
         }
-        servers[index].starts += 1
-        servers[index].started = now
+        servers[index].startCount += 1
+        servers[index].startedAt = now
         servers[index].receiver = ModelReceiver()
-        servers[index].track.restart(at: now, files.log.end)
-        bringNamesInForce(index)
+        servers[index].lsnHistory.restart(at: now, files.log.end)
+        applySynchronousNames(index)
         servers[index].phase = .starting(asPrimary: asPrimary, until: now + takes.inNanoseconds)
-        topologyChanged()
+        updateFlowOrder()
     }
 
     private static func state(whileStarting files: ModelFiles, asPrimary: Bool) -> ControlState {
@@ -50,7 +50,7 @@ extension ModelFleet {
         guard asPrimary else {
             servers[index].receiver.state = .idle(firstTry: now)
             servers[index].phase = .recovering
-            topologyChanged()
+            updateFlowOrder()
             servers[index].files?.replayed = files.log.end
             becomeConsistent(index)
             return
@@ -64,7 +64,7 @@ extension ModelFleet {
         servers[index].phase = .primary
         if files.state == .inCrashRecovery { writeCheckpoint(index) }
         servers[index].files?.state = .inProduction
-        topologyChanged()
+        updateFlowOrder()
     }
 
     mutating func becomeConsistent(_ index: Int) {
@@ -84,27 +84,27 @@ extension ModelFleet {
         if case .promoting = servers[id.index].phase { return }
         guard servers[id.index].phase == .standby else { throw ModelFailure("only a running standby can be promoted") }
         servers[id.index].phase = .promoting(until: now + takes.inNanoseconds)
-        servers[id.index].claimed = timeline
+        servers[id.index].claimedTimeline = timeline
         disconnect(id.index, firstTry: now)
-        topologyChanged()
+        updateFlowOrder()
     }
 
     mutating func becomePrimary(_ index: Int) {
         guard let files = servers[index].files else { return }
         let next = servers[index].newestTimeline.next
-        beginBranch(index, max(next, servers[index].claimed ?? next))
+        beginBranch(index, max(next, servers[index].claimedTimeline ?? next))
         servers[index].phase = .primary
         servers[index].upstream = nil
         servers[index].files?.replayed = files.log.end
         servers[index].files?.state = .inProduction
         append(to: index, upTo: LSN(files.log.end.rawValue + Self.endOfRecoveryRecord))
-        topologyChanged()
+        updateFlowOrder()
     }
 
     private mutating func beginBranch(_ index: Int, _ timeline: Timeline) {
         guard let log = servers[index].files?.log else { return }
         let writer = newWriter()
-        let missed = promotions.last.flatMap { log.holds($0.writer) ? nil : $0.writer }
+        let missed = promotions.last.flatMap { log.contains($0.writer) ? nil : $0.writer }
         promotions.append(
             ModelPromotion(
                 server: ServerID(index), at: Moment(nanoseconds: now), timeline: timeline, position: log.end,
@@ -125,16 +125,16 @@ extension ModelFleet {
     /// then waits for its streaming replicas. A frozen server handles the request when it resumes.
     package mutating func stop(_ id: ServerID, _ mode: StopMode, takes: Duration, at moment: Moment) {
         advance(to: moment)
-        guard servers[id.index].isWorking else {
-            if servers[id.index].ordered != .immediate { servers[id.index].ordered = mode }
+        guard servers[id.index].canWrite else {
+            if servers[id.index].pendingStop != .immediate { servers[id.index].pendingStop = mode }
             return
         }
-        carryOut(mode, id.index, takes.inNanoseconds)
+        beginShutdown(mode, id.index, takes.inNanoseconds)
     }
 
-    private mutating func carryOut(_ mode: StopMode, _ index: Int, _ takes: Int64) {
-        servers[index].ordered = nil
-        if mode == .immediate { return end(index) }
+    private mutating func beginShutdown(_ mode: StopMode, _ index: Int, _ takes: Int64) {
+        servers[index].pendingStop = nil
+        if mode == .immediate { return terminate(index) }
         switch servers[index].phase {
         case .primary:
             servers[index].files?.state = .shuttingDown
@@ -143,40 +143,40 @@ extension ModelFleet {
             servers[index].phase = .stopping(wasPrimary: false, until: now + takes)
             for sender in servers[index].senders { dropSender(sender.number, of: index) }
             disconnect(index, firstTry: now)
-        case .starting: end(index)
+        case .starting: terminate(index)
         case .stopped, .stopping, .waitingForSenders: break
         }
-        topologyChanged()
+        updateFlowOrder()
     }
 
-    mutating func afterCheckpoint(_ index: Int) {
+    mutating func finishShutdownCheckpoint(_ index: Int) {
         guard case .stopping(let wasPrimary, _) = servers[index].phase else { return }
         if wasPrimary {
             writeCheckpoint(index)
             servers[index].files?.state = .shutDown
             servers[index].phase = .waitingForSenders
         } else {
-            noteRestartPoint(index)
+            writeRestartPoint(index)
             servers[index].files?.state = .shutDownInRecovery
-            end(index)
+            terminate(index)
         }
     }
 
     /// Terminates the process in any state and leaves its files unchanged.
-    mutating func end(_ index: Int) {
+    mutating func terminate(_ index: Int) {
         servers[index].phase = .stopped
-        servers[index].ordered = nil
+        servers[index].pendingStop = nil
         servers[index].receiver.state = .idle(firstTry: now)
         servers[index].receiver.unread = nil
         for sender in servers[index].senders { dropSender(sender.number, of: index) }
-        tidyConnections()
-        topologyChanged()
+        dropClosedConnections()
+        updateFlowOrder()
     }
 
     /// Simulates SIGKILL or the loss of the host. Flushed WAL is preserved.
     package mutating func kill(_ id: ServerID, at moment: Moment) {
         advance(to: moment)
-        if servers[id.index].phase != .stopped { end(id.index) }
+        if servers[id.index].phase != .stopped { terminate(id.index) }
     }
 
     // MARK: Freezing
@@ -185,21 +185,21 @@ extension ModelFleet {
     package mutating func setFrozen(_ isFrozen: Bool, _ id: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[id.index].isFrozen = isFrozen
-        moveAgain(id.index)
+        resumePendingWork(id.index)
     }
 
     /// While the disk is stalled, nothing is written or flushed.
     package mutating func setDiskStalled(_ isStalled: Bool, _ id: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[id.index].isDiskStalled = isStalled
-        moveAgain(id.index)
+        resumePendingWork(id.index)
     }
 
-    private mutating func moveAgain(_ index: Int) {
-        readCollected(index)
-        tidyConnections()
-        guard servers[index].isWorking, let mode = servers[index].ordered else { return }
-        if servers[index].phase != .stopped { carryOut(mode, index, 100_000_000) }
+    private mutating func resumePendingWork(_ index: Int) {
+        readBufferedWAL(index)
+        dropClosedConnections()
+        guard servers[index].canWrite, let mode = servers[index].pendingStop else { return }
+        if servers[index].phase != .stopped { beginShutdown(mode, index, 100_000_000) }
     }
 
     // MARK: Checkpoints
@@ -207,8 +207,8 @@ extension ModelFleet {
     /// Writes a checkpoint on a primary or a restartpoint on a replica. Returns false if nothing can be written.
     package mutating func checkpoint(_ id: ServerID, at moment: Moment) -> Bool {
         advance(to: moment)
-        guard servers[id.index].phase.isOpen, servers[id.index].isWorking else { return false }
-        if servers[id.index].phase == .primary { writeCheckpoint(id.index) } else { noteRestartPoint(id.index) }
+        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return false }
+        if servers[id.index].phase == .primary { writeCheckpoint(id.index) } else { writeRestartPoint(id.index) }
         return true
     }
 
@@ -219,7 +219,7 @@ extension ModelFleet {
         append(to: index, upTo: LSN(log.end.rawValue + Self.checkpointRecord))
     }
 
-    private mutating func noteRestartPoint(_ index: Int) {
+    private mutating func writeRestartPoint(_ index: Int) {
         guard let files = servers[index].files else { return }
         servers[index].files?.minimumRecoveryEnd = max(files.minimumRecoveryEnd, files.replayed)
         servers[index].files?.minimumRecoveryTimeline = files.log.timeline
@@ -231,28 +231,28 @@ extension ModelFleet {
     /// for changes after `takes`, because every server process rereads the configuration by itself. Whether commits
     /// wait at all changes only when the checkpointer rereads it. The checkpointer is occupied with a checkpoint for
     /// `busy`, unless its reload is already scheduled.
-    package mutating func setNames(
+    package mutating func setSynchronousNames(
         _ names: String?, on id: ServerID, takes: Duration = .zero, busy: Duration = .zero, at moment: Moment
     ) throws(ModelFailure) {
         advance(to: moment)
         guard let rule = ModelSyncRule(names, servers: servers) else {
             throw ModelFailure("synchronous_standby_names can't be \(names ?? "")")
         }
-        servers[id.index].names = names
-        servers[id.index].coming = (rule, now + takes.inNanoseconds)
-        servers[id.index].checkpointerReads =
-            servers[id.index].checkpointerReads ?? now + max(takes, busy).inNanoseconds
-        if !servers[id.index].hasPostmaster || takes == .zero { bringNamesInForce(id.index) }
+        servers[id.index].synchronousNames = names
+        servers[id.index].pendingRule = (rule, now + takes.inNanoseconds)
+        servers[id.index].checkpointerReloadAt =
+            servers[id.index].checkpointerReloadAt ?? now + max(takes, busy).inNanoseconds
+        if !servers[id.index].hasPostmaster || takes == .zero { applySynchronousNames(id.index) }
     }
 
-    mutating func readFlag(_ index: Int) {
-        servers[index].commitsWait = servers[index].names?.isEmpty == false
-        servers[index].checkpointerReads = nil
+    mutating func reloadCheckpointer(_ index: Int) {
+        servers[index].commitsWait = servers[index].synchronousNames?.isEmpty == false
+        servers[index].checkpointerReloadAt = nil
     }
 
-    private mutating func bringNamesInForce(_ index: Int) {
-        if let coming = servers[index].coming { servers[index].rule = coming.rule }
-        servers[index].coming = nil
-        readFlag(index)
+    private mutating func applySynchronousNames(_ index: Int) {
+        if let coming = servers[index].pendingRule { servers[index].rule = coming.rule }
+        servers[index].pendingRule = nil
+        reloadCheckpointer(index)
     }
 }

@@ -17,8 +17,8 @@ extension ModelFleet {
     package func directory(of id: ServerID) -> DataDirectory {
         let server = servers[id.index]
         // An agent removes the remains of a killed base backup.
-        if server.hasDebris { return .empty }
-        return server.files.map { .holds(controlData(of: $0)) } ?? .empty
+        if server.hasIncompleteCopy { return .empty }
+        return server.files.map { .initialized(controlData(of: $0)) } ?? .empty
     }
 
     /// A frozen server does not respond. The caller adds the time that it takes to detect that.
@@ -26,13 +26,13 @@ extension ModelFleet {
         let server = servers[id.index]
         guard server.hasPostmaster, let files = server.files else { return .stopped }
         if server.isFrozen { return .unresponsive("no answer in time") }
-        guard server.phase.isOpen else { return .starting }
+        guard server.phase.acceptsConnections else { return .starting }
         let recovery: RunningServer.Recovery =
             server.phase == .primary ? .primary(position: server.end) : .standby(progress(of: id.index, files))
         return .running(
             RunningServer(
                 recovery: recovery, timeline: files.log.timeline, version: settings.version,
-                postmasterStart: WallTime(microseconds: server.started / 1000)))
+                postmasterStart: WallTime(microseconds: server.startedAt / 1000)))
     }
 
     private func progress(of index: Int, _ files: ModelFiles) -> StandbyProgress {
@@ -43,7 +43,7 @@ extension ModelFleet {
         var progress = StandbyProgress(
             received: server.receiver.hasReceived || upstream != nil ? files.log.end : nil, replayed: replayed,
             replicationState: upstream == nil ? nil : "streaming", upstream: upstream.map { servers[$0].endpoint },
-            latestUpstreamEnd: upstream.map { servers[$0].track.position(at: now - link($0, index).latency) })
+            latestUpstreamEnd: upstream.map { servers[$0].lsnHistory.position(at: now - link($0, index).latency) })
         if settings.scansLocalWAL, progress.received == nil, files.log.end > replayed {
             progress.endOfLocalWAL = files.log.end
         }
@@ -59,8 +59,8 @@ extension ModelFleet {
     /// Returns the connected replicas, or nil if the server does not respond.
     package func streams(of id: ServerID) -> [ModelStream]? {
         let server = servers[id.index]
-        guard server.phase.isOpen, !server.isFrozen else { return nil }
-        let words = server.phase == .primary ? server.rule.words(server.senders) : server.senders.map { _ in "async" }
+        guard server.phase.acceptsConnections, !server.isFrozen else { return nil }
+        let words = server.phase == .primary ? server.rule.syncStates(server.senders) : server.senders.map { _ in "async" }
         return zip(server.senders, words).map { sender, word in
             ModelStream(
                 name: servers[sender.standby].name, isStreaming: sender.isStreaming, syncState: word,
@@ -72,7 +72,7 @@ extension ModelFleet {
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
         guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
         return SynchronousStatus(
-            names: servers[id.index].names ?? "", commitLevel: "on", position: servers[id.index].end,
+            names: servers[id.index].synchronousNames ?? "", commitLevel: "on", position: servers[id.index].end,
             streams: streams.map {
                 StandbyStream(
                     name: $0.name, isStreaming: $0.isStreaming, syncState: $0.syncState, written: $0.flushed,
@@ -92,9 +92,9 @@ extension ModelFleet {
     }
 
     /// Returns the start of a running server's timeline, or nil on the first timeline.
-    package func beginning(of id: ServerID) -> TimelineHistory.Row? {
+    package func timelineStart(of id: ServerID) -> TimelineHistory.Row? {
         let server = servers[id.index]
-        guard server.phase.isOpen, !server.isFrozen, let log = server.files?.log else { return nil }
+        guard server.phase.acceptsConnections, !server.isFrozen, let log = server.files?.log else { return nil }
         return log.history.rows.last { $0.timeline < log.timeline }
     }
 

@@ -13,8 +13,8 @@ extension ModelFleet {
     /// Returns whether the server accepts writes and would eventually acknowledge them if nothing changed.
     package func canCommit(on id: ServerID) -> Bool {
         let server = servers[id.index]
-        guard server.phase == .primary, server.isWorking else { return false }
-        return confirmed(id.index) { isFlowing($0, from: id.index) ? LSN(.max) : .zero } == LSN(.max)
+        guard server.phase == .primary, server.canWrite else { return false }
+        return confirmedLSN(id.index) { isFlowing($0, from: id.index) ? LSN(.max) : .zero } == LSN(.max)
     }
 
     /// Returns whether commits wait for synchronous standbys, even if none is named.
@@ -28,45 +28,45 @@ extension ModelFleet {
         servers[id.index].files.map { lostCommits(in: $0.log) } ?? []
     }
 
-    func lostCommits(in log: ModelLog) -> [LostCommits] {
+    func lostCommits(in log: ModelWAL) -> [LostCommits] {
         var lost: [LostCommits] = []
-        for (number, entry) in ledger.enumerated() where entry.promised > .zero {
+        for (number, entry) in ledger.enumerated() where entry.guaranteed > .zero {
             let writer = ModelWriter(number)
-            guard !log.holds(writer, upTo: entry.promised) else { continue }
+            guard !log.contains(writer, upTo: entry.guaranteed) else { continue }
             let held = log.branches.last { $0.writer == writer }?.end ?? .zero
-            lost.append(LostCommits(writer: writer, from: held, to: entry.promised))
+            lost.append(LostCommits(writer: writer, from: held, to: entry.guaranteed))
         }
         return lost
     }
 
     /// Withdraws the durability guarantee for all commits acknowledged so far, as when the operator abandons members or
     /// synchronous mode.
-    package mutating func forgetPromises() {
-        for number in ledger.indices { ledger[number].promised = .zero }
+    package mutating func withdrawGuarantees() {
+        for number in ledger.indices { ledger[number].guaranteed = .zero }
         for index in servers.indices { servers[index].isSynchronous = false }
     }
 
     /// Withdraws the guarantee for the commits that `id` lacks, after an operator has made it the leader. This includes
     /// commits that the former leader acknowledges until it detects the change.
-    package mutating func giveUpWhatIsMissing(on id: ServerID) {
+    package mutating func abandonCommitsMissing(on id: ServerID) {
         guard let log = servers[id.index].files?.log else { return }
         for number in ledger.indices where ModelWriter(number) != servers[id.index].ownWriter {
             let held = log.branches.last { $0.writer == ModelWriter(number) }?.end ?? .zero
-            ledger[number].promised = min(ledger[number].promised, held)
-            ledger[number].isGivenUp = true
+            ledger[number].guaranteed = min(ledger[number].guaranteed, held)
+            ledger[number].isAbandoned = true
         }
     }
 
     /// Guarantees the commits that this server acknowledges from this point on. A leader that has not yet detected that
     /// synchronous mode was enabled guarantees nothing.
-    package mutating func markSynchronous(_ id: ServerID) { servers[id.index].isSynchronous = isPromising }
+    package mutating func markSynchronous(_ id: ServerID) { servers[id.index].isSynchronous = guaranteesCommits }
 
     // MARK: Individual commits
 
     /// Makes one commit, which is either waiting or acknowledged. Returns nil if the server does not accept it.
     package mutating func commit(on id: ServerID, bytes: UInt64 = 200, at moment: Moment) -> ModelCommit? {
         advance(to: moment)
-        guard servers[id.index].phase == .primary, servers[id.index].isWorking, let log = servers[id.index].files?.log
+        guard servers[id.index].phase == .primary, servers[id.index].canWrite, let log = servers[id.index].files?.log
         else { return nil }
         let position = LSN(log.end.rawValue + bytes)
         append(to: id.index, upTo: position)
@@ -78,7 +78,7 @@ extension ModelFleet {
         ledger[commit.writer.number].acknowledged >= commit.position
     }
 
-    package func holds(_ commit: ModelCommit, on id: ServerID) -> Bool {
-        servers[id.index].files?.log.holds(commit.writer, upTo: commit.position) ?? false
+    package func contains(_ commit: ModelCommit, on id: ServerID) -> Bool {
+        servers[id.index].files?.log.contains(commit.writer, upTo: commit.position) ?? false
     }
 }

@@ -5,7 +5,7 @@ import PatroniSupport
 
 extension ModelFleet {
     /// Returns whether the replica `index` receives messages from its upstream.
-    func hears(_ index: Int) -> Bool {
+    func isReceiving(_ index: Int) -> Bool {
         guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index else {
             return false
         }
@@ -14,7 +14,7 @@ extension ModelFleet {
     }
 
     /// Returns whether the upstream receives the replica's feedback.
-    func answers(_ sender: ModelSender, of index: Int) -> Bool {
+    func isReplying(_ sender: ModelSender, of index: Int) -> Bool {
         let standby = sender.standby
         return servers[standby].receiver.connection == sender.number && servers[standby].phase.hasReceiver
             && !servers[standby].isFrozen && !servers[index].isFrozen && link(standby, index).isOpen
@@ -22,7 +22,7 @@ extension ModelFleet {
 
     /// Returns whether WAL reaches the replica and its confirmation reaches the upstream.
     func isFlowing(_ sender: ModelSender, from index: Int) -> Bool {
-        answers(sender, of: index) && link(index, sender.standby).isOpen && servers[sender.standby].isWorking
+        isReplying(sender, of: index) && link(index, sender.standby).isOpen && servers[sender.standby].canWrite
     }
 
     func roundTrip(_ one: Int, _ other: Int) -> Int64 { link(one, other).latency + link(other, one).latency }
@@ -30,7 +30,7 @@ extension ModelFleet {
     /// Returns the replica's upstream if it is reachable and has the same system identifier.
     private func reachableUpstream(_ index: Int) -> Int? {
         guard let source = servers[index].upstream?.index, source != index, servers[index].phase.hasReceiver,
-            servers[source].phase.isOpen, !servers[source].isFrozen, !servers[index].isFrozen,
+            servers[source].phase.acceptsConnections, !servers[source].isFrozen, !servers[index].isFrozen,
             areLinked(index, source), let mine = servers[index].files, let theirs = servers[source].files,
             mine.identifier == theirs.identifier
         else { return nil }
@@ -51,57 +51,57 @@ extension ModelFleet {
     func canConnect(_ index: Int) -> Bool {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
-            mine.log.end >= servers[source].keptFrom, mine.log.looksLikeBeginning(of: theirs.log)
+            mine.log.end >= servers[source].oldestRetainedLSN, mine.log.appearsToBePrefix(of: theirs.log)
         else { return false }
-        return mine.log.isBeginning(of: theirs.log) || !isKnown(mixingOf: index, with: source)
+        return mine.log.isPrefix(of: theirs.log) || !isRecorded(mixingOf: index, with: source)
     }
 
-    private func isKnown(mixingOf index: Int, with source: Int) -> Bool {
-        mixings.contains { $0.standby.index == index && $0.upstream.index == source }
+    private func isRecorded(mixingOf index: Int, with source: Int) -> Bool {
+        mixedWALEvents.contains { $0.standby.index == index && $0.upstream.index == source }
     }
 
     mutating func connect(_ index: Int) {
         guard canConnect(index), let source = servers[index].upstream?.index, var mine = servers[index].files,
             let theirs = servers[source].files
         else { return }
-        if !mine.log.isBeginning(of: theirs.log),
-            mine.log.differsByBeginningOnly(from: theirs.log, firstRecord: Self.endOfRecoveryRecord)
+        if !mine.log.isPrefix(of: theirs.log),
+            mine.log.differsOnlyInFirstRecord(from: theirs.log, firstRecord: Self.endOfRecoveryRecord)
         {
             // The replica's newest timeline has only its first record, which contains no data, so the upstream's WAL
             // replaces it.
             mine.log = theirs.log.upTo(mine.log.end)
             servers[index].files?.log = mine.log
         }
-        guard mine.log.isBeginning(of: theirs.log) else {
-            mixings.append(ModelMixing(standby: ServerID(index), upstream: ServerID(source)))
+        guard mine.log.isPrefix(of: theirs.log) else {
+            mixedWALEvents.append(ModelMixedWAL(standby: ServerID(index), upstream: ServerID(source)))
             return
         }
-        connections += 1
-        servers[index].receiver.state = .connected(number: connections, lastHeard: now)
+        connectionCount += 1
+        servers[index].receiver.state = .connected(number: connectionCount, lastHeard: now)
         servers[index].files?.knownTimeline = max(mine.knownTimeline, theirs.knownTimeline)
         servers[source].senders.append(
             ModelSender(
-                standby: index, number: connections, flushed: mine.log.end, replayed: mine.replayed, lastReply: now,
+                standby: index, number: connectionCount, flushed: mine.log.end, replayed: mine.replayed, lastReply: now,
                 isStreaming: mine.log.end >= theirs.log.end))
     }
 
     /// Closes the replica's connection. Its next attempt is at `firstTry`.
     mutating func disconnect(_ index: Int, firstTry: Int64) {
         servers[index].receiver.state = .idle(firstTry: firstTry)
-        tidyConnections()
+        dropClosedConnections()
     }
 
     mutating func dropSender(_ number: Int, of index: Int) {
         guard let place = servers[index].senders.firstIndex(where: { $0.number == number }) else { return }
         let sender = servers[index].senders.remove(at: place)
         for slot in servers[index].slots.indices where servers[index].slots[slot].owner == sender.standby {
-            servers[index].slots[slot].restart = max(servers[index].slots[slot].restart, sender.flushed)
+            servers[index].slots[slot].restartLSN = max(servers[index].slots[slot].restartLSN, sender.flushed)
         }
     }
 
     /// Drops connections that the other end has closed. A server detects that immediately if the network allows it, and
     /// by its own timeout otherwise.
-    mutating func tidyConnections() {
+    mutating func dropClosedConnections() {
         for index in servers.indices where !servers[index].isFrozen {
             if let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
                 !servers[source].senders.contains(where: { $0.number == number }), areLinked(index, source)
@@ -129,11 +129,11 @@ extension ModelFleet {
         guard servers[id.index].upstream != upstream else { return }
         disconnect(id.index, firstTry: now)
         servers[id.index].upstream = upstream
-        topologyChanged()
+        updateFlowOrder()
     }
 
     /// Makes a waiting WAL receiver try to connect immediately.
-    package mutating func nudge(_ id: ServerID, at moment: Moment) {
+    package mutating func wakeReceiver(_ id: ServerID, at moment: Moment) {
         advance(to: moment)
         if case .idle = servers[id.index].receiver.state { servers[id.index].receiver.state = .idle(firstTry: now) }
     }
@@ -141,13 +141,13 @@ extension ModelFleet {
     /// Creates and drops the members' physical slots to match the given list.
     package mutating func setSlots(_ wanted: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment) {
         advance(to: moment)
-        guard servers[id.index].phase.isOpen, servers[id.index].isWorking else { return }
+        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return }
         let index = id.index
         servers[index].slots.removeAll { slot in !wanted.contains { $0.name == slot.name } }
         for (name, member) in wanted where !servers[index].slots.contains(where: { $0.name == name }) {
             let owner = servers.firstIndex { $0.name == member }
             servers[index].slots.append(
-                ModelSlot(name: name, owner: owner, restart: servers[index].files?.checkpoint ?? .zero))
+                ModelSlot(name: name, owner: owner, restartLSN: servers[index].files?.checkpoint ?? .zero))
         }
     }
 }

@@ -20,32 +20,32 @@ package struct ModelFleet: Sendable {
     /// For each writer, the LSN up to which its commits are acknowledged.
     var ledger: [Ledger] = []
     /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
-    package var isPromising = false
+    package var guaranteesCommits = false
     package internal(set) var promotions: [ModelPromotion] = []
     /// The cases in which a replica requested WAL that only appears to continue its own. Real PostgreSQL would have
     /// mixed the two.
-    package internal(set) var mixings: [ModelMixing] = []
-    var connections = 0
-    var databases = 0
+    package internal(set) var mixedWALEvents: [ModelMixedWAL] = []
+    var connectionCount = 0
+    var databaseCount = 0
     /// The server indexes, ordered so that each upstream precedes its replicas.
-    var order: [Int]
-    let retry: Int64
-    let silence: Int64
+    var flowOrder: [Int]
+    let retryNanoseconds: Int64
+    let timeoutNanoseconds: Int64
 
     struct Ledger: Sendable {
         var acknowledged = LSN.zero
-        var promised = LSN.zero
+        var guaranteed = LSN.zero
         /// Whether an operator has promoted another server that did not have all of these commits.
-        var isGivenUp = false
+        var isAbandoned = false
     }
 
     package init(_ members: [(name: MemberName, endpoint: Endpoint)], settings: ModelSettings = ModelSettings()) {
         servers = members.map { ModelServer(name: $0.name, endpoint: $0.endpoint) }
         links = Array(repeating: Link(), count: members.count * members.count)
-        order = Array(members.indices)
+        flowOrder = Array(members.indices)
         self.settings = settings
-        retry = settings.retryInterval.inNanoseconds
-        silence = settings.silenceLimit.inNanoseconds
+        retryNanoseconds = settings.retryInterval.inNanoseconds
+        timeoutNanoseconds = settings.replicationTimeout.inNanoseconds
     }
 
     package subscript(_ id: ServerID) -> ModelServer { servers[id.index] }
@@ -66,7 +66,7 @@ package struct ModelFleet: Sendable {
     ) {
         advance(to: moment)
         links[from.index * servers.count + to.index] = Link(isOpen: isOpen, latency: latency.inNanoseconds)
-        tidyConnections()
+        dropClosedConnections()
     }
 
     // MARK: Time
@@ -75,104 +75,104 @@ package struct ModelFleet: Sendable {
     package mutating func advance(to moment: Moment) {
         let target = moment.nanoseconds
         guard target > now else { return }
-        var event = nextTurn()
-        while let (at, index, turn) = event, at <= target {
+        var event = nextEvent()
+        while let (at, index, internalEvent) = event, at <= target {
             flow(to: at)
-            carryOut(turn, index)
-            event = nextTurn()
+            handle(internalEvent, index)
+            event = nextEvent()
         }
         flow(to: target)
     }
 
     /// The events that occur without a request from the agent.
-    enum Turn {
+    enum InternalEvent {
         case ready
         case promoted
         case checkpointed
-        case gone
-        case rule
-        case flag
+        case exited
+        case syncRuleApplied
+        case checkpointerReloaded
         case connect
         /// The WAL receiver fetches only the history files, because the WAL is not available.
-        case learn(Timeline)
-        case receiverGivesUp
-        case senderGivesUp(Int)
-        case look
+        case fetchHistory(Timeline)
+        case receiverTimeout
+        case senderTimeout(Int)
+        case recheck
     }
 
     /// Returns the next internal event, assuming that no request arrives first.
-    private func nextTurn() -> (at: Int64, index: Int, turn: Turn)? {
-        var best: (at: Int64, index: Int, turn: Turn)?
-        func consider(_ at: Int64, _ index: Int, _ turn: Turn) {
+    private func nextEvent() -> (at: Int64, index: Int, turn: InternalEvent)? {
+        var best: (at: Int64, index: Int, turn: InternalEvent)?
+        func consider(_ at: Int64, _ index: Int, _ internalEvent: InternalEvent) {
             let at = max(at, now)
             if let found = best, found.at <= at { return }
-            best = (at, index, turn)
+            best = (at, index, internalEvent)
         }
         for index in servers.indices where !servers[index].isFrozen {
-            if let (at, turn) = phaseTurn(index) { consider(at, index, turn) }
-            if let coming = servers[index].coming { consider(coming.at, index, .rule) }
-            if let at = servers[index].checkpointerReads { consider(at, index, .flag) }
-            if servers[index].phase.hasReceiver { receiverTurn(index).map { consider($0.at, index, $0.turn) } }
-            for sender in servers[index].senders where !answers(sender, of: index) {
-                consider(sender.lastReply + silence, index, .senderGivesUp(sender.number))
+            if let (at, internalEvent) = nextPhaseEvent(index) { consider(at, index, internalEvent) }
+            if let coming = servers[index].pendingRule { consider(coming.at, index, .syncRuleApplied) }
+            if let at = servers[index].checkpointerReloadAt { consider(at, index, .checkpointerReloaded) }
+            if servers[index].phase.hasReceiver { nextReceiverEvent(index).map { consider($0.at, index, $0.turn) } }
+            for sender in servers[index].senders where !isReplying(sender, of: index) {
+                consider(sender.lastReply + timeoutNanoseconds, index, .senderTimeout(sender.number))
             }
         }
         return best
     }
 
-    private func phaseTurn(_ index: Int) -> (at: Int64, turn: Turn)? {
+    private func nextPhaseEvent(_ index: Int) -> (at: Int64, turn: InternalEvent)? {
         guard !servers[index].isDiskStalled else { return nil }
         switch servers[index].phase {
         case .starting(_, let until): return (until, .ready)
         case .promoting(let until): return (until, .promoted)
         case .stopping(_, let until): return (until, .checkpointed)
         case .waitingForSenders:
-            if isReceivedByAll(index) { return (now, .gone) }
+            if isReceivedByAll(index) { return (now, .exited) }
             let end = servers[index].end
             let late = servers[index].senders.filter { $0.flushed < end && isFlowing($0, from: index) }
             guard let slowest = late.map({ roundTrip(index, $0.standby) }).max() else { return nil }
-            return (now + max(slowest, 1_000_000), .look)
+            return (now + max(slowest, 1_000_000), .recheck)
         case .stopped, .recovering, .standby, .primary: return nil
         }
     }
 
-    private func receiverTurn(_ index: Int) -> (at: Int64, turn: Turn)? {
+    private func nextReceiverEvent(_ index: Int) -> (at: Int64, turn: InternalEvent)? {
         switch servers[index].receiver.state {
-        case .connected(_, let heard): return hears(index) ? nil : (heard + silence, .receiverGivesUp)
+        case .connected(_, let heard): return isReceiving(index) ? nil : (heard + timeoutNanoseconds, .receiverTimeout)
         case .idle(let first):
-            let turn: Turn
+            let internalEvent: InternalEvent
             if canConnect(index) {
-                turn = .connect
+                internalEvent = .connect
             } else if let timeline = newTimeline(for: index) {
-                turn = .learn(timeline)
+                internalEvent = .fetchHistory(timeline)
             } else {
                 return nil
             }
-            if first >= now { return (first, turn) }
-            let tries = (now - first + retry - 1) / retry
-            return (first + tries * retry, turn)
+            if first >= now { return (first, internalEvent) }
+            let tries = (now - first + retryNanoseconds - 1) / retryNanoseconds
+            return (first + tries * retryNanoseconds, internalEvent)
         }
     }
 
-    private mutating func carryOut(_ turn: Turn, _ index: Int) {
-        switch turn {
+    private mutating func handle(_ internalEvent: InternalEvent, _ index: Int) {
+        switch internalEvent {
         case .ready: becomeReady(index)
         case .promoted: becomePrimary(index)
-        case .checkpointed: afterCheckpoint(index)
-        case .gone: end(index)
-        case .rule:
-            if let coming = servers[index].coming { servers[index].rule = coming.rule }
-            servers[index].coming = nil
-        case .flag: readFlag(index)
+        case .checkpointed: finishShutdownCheckpoint(index)
+        case .exited: terminate(index)
+        case .syncRuleApplied:
+            if let coming = servers[index].pendingRule { servers[index].rule = coming.rule }
+            servers[index].pendingRule = nil
+        case .checkpointerReloaded: reloadCheckpointer(index)
         case .connect: connect(index)
-        case .learn(let timeline): servers[index].files?.knownTimeline = timeline
-        case .receiverGivesUp:
+        case .fetchHistory(let timeline): servers[index].files?.knownTimeline = timeline
+        case .receiverTimeout:
             servers[index].receiver.state = .idle(firstTry: now)
-            tidyConnections()
-        case .senderGivesUp(let number):
+            dropClosedConnections()
+        case .senderTimeout(let number):
             dropSender(number, of: index)
-            tidyConnections()
-        case .look: break
+            dropClosedConnections()
+        case .recheck: break
         }
     }
 
@@ -180,24 +180,24 @@ package struct ModelFleet: Sendable {
     package func nextChange(of id: ServerID) -> Moment? {
         if servers[id.index].isFrozen { return nil }
         if servers[id.index].phase == .recovering { return Moment(nanoseconds: now + 100_000_000) }
-        return phaseTurn(id.index).map { Moment(nanoseconds: max($0.at, now)) }
+        return nextPhaseEvent(id.index).map { Moment(nanoseconds: max($0.at, now)) }
     }
 
     /// Recomputes the order in which WAL flows.
-    mutating func topologyChanged() {
-        var left = Array(servers.indices)
+    mutating func updateFlowOrder() {
+        var remaining = Array(servers.indices)
         var sorted: [Int] = []
-        while !left.isEmpty {
-            let free = left.filter { index in
+        while !remaining.isEmpty {
+            let free = remaining.filter { index in
                 guard servers[index].phase.hasReceiver, let upstream = servers[index].upstream else { return true }
-                return !left.contains(upstream.index)
+                return !remaining.contains(upstream.index)
             }
             // Replicas that form a cycle receive nothing from each other, so their order does not matter.
-            let next = free.isEmpty ? left : free
+            let next = free.isEmpty ? remaining : free
             sorted += next
-            left.removeAll { next.contains($0) }
+            remaining.removeAll { next.contains($0) }
         }
-        order = sorted
+        flowOrder = sorted
     }
 }
 
@@ -221,7 +221,7 @@ package struct LostCommits: Sendable, Hashable {
     package var to: LSN
 }
 
-package struct ModelMixing: Sendable, Hashable {
+package struct ModelMixedWAL: Sendable, Hashable {
     package var standby: ServerID
     package var upstream: ServerID
 }

@@ -10,7 +10,7 @@ package struct ModelWriter: Sendable, Hashable {
 }
 
 /// A sequence of branches. Bootstrapping creates the first, and each promotion adds one.
-package struct ModelLog: Sendable, Hashable {
+package struct ModelWAL: Sendable, Hashable {
     package struct Branch: Sendable, Hashable {
         package var writer: ModelWriter
         package var timeline: Timeline
@@ -38,7 +38,7 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Copies `other` up to `position`, which must not precede the end of this WAL.
-    mutating func take(_ other: ModelLog, upTo position: LSN) {
+    mutating func adopt(_ other: ModelWAL, upTo position: LSN) {
         if other.branches.count == branches.count {
             extend(to: min(position, other.end))
             return
@@ -47,7 +47,7 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Returns the part before `position`. A branch that starts exactly there is excluded.
-    func upTo(_ position: LSN) -> ModelLog {
+    func upTo(_ position: LSN) -> ModelWAL {
         var cut = self
         while cut.branches.count > 1, cut.branch.start >= position { cut.branches.removeLast() }
         if position < cut.end { cut.branches[cut.last].end = max(position, cut.branch.start) }
@@ -55,14 +55,14 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Returns the WAL without the timelines after `timeline`.
-    func upTo(_ timeline: Timeline) -> ModelLog {
+    func upTo(_ timeline: Timeline) -> ModelWAL {
         var cut = self
         while cut.branches.count > 1, cut.timeline > timeline { cut.branches.removeLast() }
         return cut
     }
 
     /// Returns whether `other` contains all of this WAL at the same LSNs.
-    func isBeginning(of other: ModelLog) -> Bool {
+    func isPrefix(of other: ModelWAL) -> Bool {
         guard branches.count <= other.branches.count else { return false }
         for index in branches.indices {
             let (mine, theirs) = (branches[index], other.branches[index])
@@ -75,7 +75,7 @@ package struct ModelLog: Sendable, Hashable {
 
     /// Returns whether the only difference is the first record of the newest timeline, which contains only the time of
     /// the promotion.
-    func differsByBeginningOnly(from other: ModelLog, firstRecord: UInt64) -> Bool {
+    func differsOnlyInFirstRecord(from other: ModelWAL, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
         let theirs = other.branches[last]
         return branches[last - 1].writer == other.branches[last - 1].writer && branch.timeline == theirs.timeline
@@ -83,7 +83,7 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Returns the LSN up to which both are identical.
-    func commonEnd(with other: ModelLog) -> LSN {
+    func commonEnd(with other: ModelWAL) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
             guard mine.writer == theirs.writer else { break }
@@ -94,7 +94,7 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Like `commonEnd`, but based only on timeline IDs and LSNs, which is all that pg_rewind compares.
-    func apparentCommonEnd(with other: ModelLog) -> LSN {
+    func apparentCommonEnd(with other: ModelWAL) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
             guard mine.timeline == theirs.timeline, mine.start == theirs.start else { break }
@@ -104,17 +104,17 @@ package struct ModelLog: Sendable, Hashable {
     }
 
     /// Returns whether the same writer started this timeline in both.
-    func agrees(with other: ModelLog, on timeline: Timeline) -> Bool {
+    func agrees(with other: ModelWAL, on timeline: Timeline) -> Bool {
         branches.last { $0.timeline == timeline }?.writer == other.branches.last { $0.timeline == timeline }?.writer
     }
 
     /// Returns whether this WAL contains everything that `writer` wrote up to `position`.
-    package func holds(_ writer: ModelWriter, upTo position: LSN) -> Bool {
+    package func contains(_ writer: ModelWriter, upTo position: LSN) -> Bool {
         for branch in branches.reversed() where branch.writer == writer { return branch.end >= position }
         return false
     }
 
-    package func holds(_ writer: ModelWriter) -> Bool { branches.contains { $0.writer == writer } }
+    package func contains(_ writer: ModelWriter) -> Bool { branches.contains { $0.writer == writer } }
 
     /// The contents of PostgreSQL's history file: where each earlier timeline ended, and when its row was written. No
     /// two promotions happen at the same time.
@@ -128,7 +128,7 @@ package struct ModelLog: Sendable, Hashable {
 
     /// Returns whether PostgreSQL would let a replica with this WAL stream from `upstream`. It compares only timeline
     /// IDs and LSNs, because it cannot distinguish writers.
-    func looksLikeBeginning(of upstream: ModelLog) -> Bool {
+    func appearsToBePrefix(of upstream: ModelWAL) -> Bool {
         guard let row = upstream.branches.last(where: { $0.timeline == timeline }) else { return false }
         return end <= row.end
     }

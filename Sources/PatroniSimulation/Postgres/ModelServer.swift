@@ -21,9 +21,9 @@ package struct ModelSettings: Sendable {
     /// wal_retrieve_retry_interval.
     package var retryInterval: Duration = .seconds(5)
     /// wal_sender_timeout and wal_receiver_timeout.
-    package var silenceLimit: Duration = .seconds(60)
+    package var replicationTimeout: Duration = .seconds(60)
     /// wal_keep_size.
-    package var keptLog: UInt64 = 128 << 20
+    package var walKeepSize: UInt64 = 128 << 20
     package var version = 150_018
     /// Whether the status of a replica without a received LSN includes the end of its `pg_wal`.
     package var scansLocalWAL = true
@@ -41,7 +41,7 @@ package struct ModelFiles: Sendable, Hashable {
     /// A replica is consistent only after it has replayed up to this LSN.
     package var minimumRecoveryEnd = LSN.zero
     package var minimumRecoveryTimeline: Timeline?
-    package var log: ModelLog
+    package var log: ModelWAL
     package var replayed: LSN
     /// The highest timeline with a history file.
     package var knownTimeline: Timeline
@@ -71,7 +71,7 @@ package enum ServerPhase: Sendable, Hashable {
     case waitingForSenders
 
     /// Whether the server accepts connections.
-    package var isOpen: Bool {
+    package var acceptsConnections: Bool {
         switch self {
         case .standby, .promoting, .primary: true
         case .stopped, .starting, .recovering, .stopping, .waitingForSenders: false
@@ -103,7 +103,7 @@ struct ModelReceiver: Sendable {
     }
     var state = State.idle(firstTry: 0)
     /// WAL that arrived while the server was frozen. It is read as soon as the server resumes.
-    var unread: ModelLog?
+    var unread: ModelWAL?
     /// Whether any WAL has arrived since the server started.
     var hasReceived = false
 
@@ -121,7 +121,7 @@ struct ModelSender: Sendable {
     var isStreaming: Bool
 
     /// Records feedback from the replica.
-    mutating func hear(_ heard: LSN, _ replayed: LSN, at now: Int64) {
+    mutating func recordFeedback(_ heard: LSN, _ replayed: LSN, at now: Int64) {
         lastReply = now
         flushed = max(flushed, heard)
         self.replayed = max(self.replayed, min(replayed, heard))
@@ -132,7 +132,7 @@ struct ModelSlot: Sendable {
     var name: String
     /// The server that streams through this slot.
     var owner: Int?
-    var restart: LSN
+    var restartLSN: LSN
 }
 
 package struct ModelServer: Sendable {
@@ -140,7 +140,7 @@ package struct ModelServer: Sendable {
     package let endpoint: Endpoint
     package internal(set) var files: ModelFiles?
     /// Whether the directory contains an incomplete base backup.
-    package internal(set) var hasDebris = false
+    package internal(set) var hasIncompleteCopy = false
     package internal(set) var phase = ServerPhase.stopped
     /// Whether the server is frozen by SIGSTOP or with its host. It then does nothing and does not respond.
     package internal(set) var isFrozen = false
@@ -149,25 +149,25 @@ package struct ModelServer: Sendable {
     /// The LSN that the replica reports as replayed while replay is stalled.
     var replayStalledAt: LSN?
     /// The new timeline of the current promotion.
-    var claimed: Timeline?
+    var claimedTimeline: Timeline?
     package internal(set) var upstream: ServerID?
     /// A stop request that takes effect when the server resumes.
-    var ordered: StopMode?
+    var pendingStop: StopMode?
     /// The writer of the branch that this server writes as a primary, or nil if another server wrote its WAL.
     var ownWriter: ModelWriter?
     /// When the postmaster was started.
-    package internal(set) var started: Int64 = 0
+    package internal(set) var startedAt: Int64 = 0
     /// The number of starts, which distinguishes one run of the server from the next.
-    package internal(set) var starts = 0
+    package internal(set) var startCount = 0
 
     /// The configured synchronous_standby_names, which queries report immediately. `rule` follows shortly afterwards.
-    var names: String?
-    var rule = ModelSyncRule.nobody
-    var coming: (rule: ModelSyncRule, at: Int64)?
+    var synchronousNames: String?
+    var rule = ModelSyncRule.noStandbys
+    var pendingRule: (rule: ModelSyncRule, at: Int64)?
     /// Whether commits wait at all. Only the checkpointer changes it, when it rereads the configuration at
     /// `checkpointerReloadAt`.
     var commitsWait = false
-    var checkpointerReads: Int64?
+    var checkpointerReloadAt: Int64?
 
     /// Whether this is a current or former synchronous leader, whose acknowledged commits are guaranteed.
     var isSynchronous = false
@@ -175,13 +175,13 @@ package struct ModelServer: Sendable {
     var receiver = ModelReceiver()
     var senders: [ModelSender] = []
     var slots: [ModelSlot] = []
-    var keptFrom = LSN.zero
-    var track: ModelTrack
+    var oldestRetainedLSN = LSN.zero
+    var lsnHistory: ModelLSNHistory
 
     init(name: MemberName, endpoint: Endpoint) {
         self.name = name
         self.endpoint = endpoint
-        track = ModelTrack(at: 0, .zero)
+        lsnHistory = ModelLSNHistory(at: 0, .zero)
     }
 
     package var end: LSN { files?.log.end ?? .zero }
@@ -189,23 +189,23 @@ package struct ModelServer: Sendable {
     var newestTimeline: Timeline { files.map { max($0.knownTimeline, $0.log.timeline) } ?? Timeline(1) }
     package var hasPostmaster: Bool { phase != .stopped }
     /// Whether the server can write to its disk.
-    var isWorking: Bool { !isFrozen && !isDiskStalled }
+    var canWrite: Bool { !isFrozen && !isDiskStalled }
 
     // These methods mutate the server in place, because LSNs change at every step and copying a server is expensive.
 
     mutating func append(upTo end: LSN, at now: Int64) {
         files?.log.extend(to: end)
-        track.note(at: now, end)
+        lsnHistory.record(at: now, end)
     }
 
-    mutating func take(_ log: ModelLog, upTo end: LSN) {
-        files?.log.take(log, upTo: end)
+    mutating func receive(_ log: ModelWAL, upTo end: LSN) {
+        files?.log.adopt(log, upTo: end)
         receiver.hasReceived = true
     }
 
     /// Replays the received WAL. Returns false if nothing can be replayed.
     mutating func replay() -> Bool {
-        guard isWorking, let replayed = files?.replayed else { return false }
+        guard canWrite, let replayed = files?.replayed else { return false }
         let end = end
         guard end >= replayed else { return false }
         files?.replayed = end

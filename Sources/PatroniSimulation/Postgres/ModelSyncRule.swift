@@ -10,7 +10,7 @@ struct ModelSyncRule: Sendable, Equatable {
     /// The one-based position of each server in the list, or zero if it is not listed.
     var ranks: [Int] = []
 
-    static let nobody = ModelSyncRule()
+    static let noStandbys = ModelSyncRule()
 
     init() {}
 
@@ -22,15 +22,15 @@ struct ModelSyncRule: Sendable, Equatable {
         count = names.count
         ranks = servers.map { server in
             if let place = names.names.firstIndex(where: { $0.matches(server.name) }) { return place + 1 }
-            return names.hasAnybody ? names.names.count + 1 : 0
+            return names.hasWildcard ? names.names.count + 1 : 0
         }
     }
 
-    var isNobody: Bool { count == 0 }
+    var isEmpty: Bool { count == 0 }
 
     /// Returns the LSN up to which commits are acknowledged, or nil if none can be.
     func acknowledged(_ senders: [ModelSender], _ position: (ModelSender) -> LSN) -> LSN? {
-        if isNobody { return LSN(.max) }
+        if isEmpty { return LSN(.max) }
         var counted: [(rank: Int, position: LSN)] = []
         for sender in senders where sender.isStreaming && ranks[sender.standby] > 0 {
             counted.append((ranks[sender.standby], position(sender)))
@@ -50,8 +50,8 @@ struct ModelSyncRule: Sendable, Equatable {
     }
 
     /// Returns `sync`, `potential`, `quorum` or `async` for each sender, in order.
-    func words(_ senders: [ModelSender]) -> [String] {
-        if isNobody { return senders.map { _ in "async" } }
+    func syncStates(_ senders: [ModelSender]) -> [String] {
+        if isEmpty { return senders.map { _ in "async" } }
         if method == .any { return senders.map { ranks[$0.standby] > 0 ? "quorum" : "async" } }
         let counted = senders.indices.filter { senders[$0].isStreaming && ranks[senders[$0].standby] > 0 }
         let chosen = Set(Self.first(count, of: counted.map { ranks[senders[$0].standby] }).map { counted[$0] })

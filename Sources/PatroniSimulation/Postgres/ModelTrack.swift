@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 /// LSNs over time, interpolated between samples. Only the last few seconds are kept.
-struct ModelTrack: Sendable {
+struct ModelLSNHistory: Sendable {
     private struct Sample {
         var at: Int64
         var position: UInt64
@@ -13,7 +13,7 @@ struct ModelTrack: Sendable {
     private var first = 0
 
     private static let spacing: Int64 = 20_000_000
-    private static let memory: Int64 = 4_000_000_000
+    private static let retention: Int64 = 4_000_000_000
 
     init(at: Int64, _ position: LSN) { restart(at: at, position) }
 
@@ -28,10 +28,10 @@ struct ModelTrack: Sendable {
     /// last sample.
     mutating func hold(until: Int64) {
         guard let last = samples.last, last.at < until else { return }
-        note(at: until, LSN(last.position))
+        record(at: until, LSN(last.position))
     }
 
-    mutating func note(at: Int64, _ position: LSN) {
+    mutating func record(at: Int64, _ position: LSN) {
         let sample = Sample(at: at, position: position.rawValue)
         let count = samples.count
         if count - first >= 2, samples[count - 1].position == sample.position,
@@ -46,7 +46,7 @@ struct ModelTrack: Sendable {
         } else {
             samples.append(sample)
         }
-        while samples.count - first > 2, samples[first + 1].at < at - Self.memory { first += 1 }
+        while samples.count - first > 2, samples[first + 1].at < at - Self.retention { first += 1 }
         if first > 64 {
             samples.removeFirst(first)
             first = 0
@@ -59,7 +59,7 @@ struct ModelTrack: Sendable {
         while index > first, samples[index - 1].at > at { index -= 1 }
         guard index > first else { return LSN(samples[first].position) }
         let (before, after) = (samples[index - 1], samples[index])
-        let share = Double(at - before.at) / Double(after.at - before.at)
-        return LSN(before.position + UInt64(Double(after.position - before.position) * share))
+        let fraction = Double(at - before.at) / Double(after.at - before.at)
+        return LSN(before.position + UInt64(Double(after.position - before.position) * fraction))
     }
 }

@@ -3,7 +3,7 @@
 import ArgumentParser
 
 /// A duration such as `90s`, `8m` or `2h`.
-struct Budget: ExpressibleByArgument, Sendable {
+struct TimeBudget: ExpressibleByArgument, Sendable {
     let duration: Duration
 
     init?(argument: String) {

@@ -12,10 +12,10 @@ package struct HistoryResult {
 enum History {
     /// Runs the history on the calling thread, which must have no other task.
     static func run(
-        _ plan: HistoryPlan, blueprints: Blueprints, tell: ((Moment, Actor, String) -> Void)? = nil
+        _ plan: HistoryPlan, configurations: SimulatedConfigurationCache, output: ((Moment, TraceSource, String) -> Void)? = nil
     ) -> HistoryResult {
-        let world = World(plan, blueprints: blueprints)
-        world.trace.tell = tell
+        let world = World(plan, configurations: configurations)
+        world.trace.output = output
         world.run()
         world.statistics.histories = 1
         return HistoryResult(plan: plan, violation: world.violation, statistics: world.statistics)

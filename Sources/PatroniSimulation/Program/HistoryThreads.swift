@@ -5,22 +5,22 @@ import PatroniPlatform
 import Synchronization
 
 enum HistoryThreads {
-    private final class Working: Sendable { let count = Atomic(0) }
+    private final class RunningThreadCount: Sendable { let count = Atomic(0) }
 
     /// Runs `work` on several threads and waits for all of them. `meanwhile` is called repeatedly during the wait.
     static func run(_ count: Int, _ work: @escaping @Sendable () -> Void, meanwhile: () -> Void = {}) throws {
-        let working = Working()
+        let working = RunningThreadCount()
         for number in 0..<max(1, count) {
             working.count.add(1, ordering: .relaxed)
             // The tasks of a history need deep stacks, and memory use is not a concern here.
-            let code = OwnThread.start(name: "history \(number)", stackBytes: 16 << 20) {
+            let code = DedicatedThread.start(name: "history \(number)", stackBytes: 16 << 20) {
                 work()
                 working.count.subtract(1, ordering: .releasing)
             }
             guard code == 0 else { throw ValidationError("the system has no thread for a history") }
         }
         while working.count.load(ordering: .acquiring) > 0 {
-            OwnThread.pause(.milliseconds(20))
+            DedicatedThread.pause(.milliseconds(20))
             meanwhile()
         }
     }

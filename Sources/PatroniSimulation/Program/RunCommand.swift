@@ -11,10 +11,10 @@ struct RunCommand: ParsableCommand {
     @Option(name: .customLong("histories"), help: "How many histories; 1000 unless there is a time.") var histories:
         Int?
     @Option(name: .customLong("for"), help: "No more than fit into so much time, as 90s, 8m or 2h.")
-    var budget: Budget?
+    var budget: TimeBudget?
     @Option(name: .customLong("from"), help: "The first seed.") var from: UInt64 = 1
     @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = Mode.mixed
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = HistoryMode.mixed
     @Flag(name: .customLong("once-failed"), help: "Only the seeds that once broke a promise.") var onceFailed = false
 
     private static let reportEvery = 10_000
@@ -22,14 +22,14 @@ struct RunCommand: ParsableCommand {
     func run() throws {
         let time = SystemTime()
         let began = time.now
-        let batch = Batch(names, until: budget.map { began + $0.duration })
+        let batch = HistoryBatch(historyAtIndex, until: budget.map { began + $0.duration })
         func report(_ total: Statistics) {
-            let line = total.line(seconds: (time.now - began).inSeconds, processor: SystemTime.processorTime.inSeconds)
+            let line = total.line(seconds: (time.now - began).inSeconds, processor: SystemTime.cpuTime.inSeconds)
             Output.line(line)
         }
         // Report progress during the run, so that an interrupted run still has a result.
         var reported = Self.reportEvery
-        try HistoryThreads.run(jobs, { batch.work() }) {
+        try HistoryThreads.run(jobs, { batch.runUntilDone() }) {
             let sofar = batch.outcome.0
             if sofar.histories >= reported {
                 reported += Self.reportEvery
@@ -43,38 +43,38 @@ struct RunCommand: ParsableCommand {
     }
 
     /// Maps an index to its history, or to nil if there are no more.
-    private var names: @Sendable (Int) -> HistoryName? {
-        if onceFailed { return { $0 < OnceFailed.histories.count ? OnceFailed.histories[$0] : nil } }
+    private var historyAtIndex: @Sendable (Int) -> HistoryID? {
+        if onceFailed { return { $0 < RegressionSeeds.histories.count ? RegressionSeeds.histories[$0] : nil } }
         let (from, mode, count) = (from, mode, histories ?? (budget == nil ? 1000 : .max))
-        return { $0 < count ? HistoryName(seed: from + UInt64($0), mode: mode) : nil }
+        return { $0 < count ? HistoryID(seed: from + UInt64($0), mode: mode) : nil }
     }
 }
 
 /// A queue of histories that several threads share. Each history runs entirely on one thread.
-final class Batch: Sendable {
+final class HistoryBatch: Sendable {
     private struct State {
         var next = 0
         var total = Statistics()
         var violations = 0
     }
 
-    private let names: @Sendable (Int) -> HistoryName?
+    private let historyAtIndex: @Sendable (Int) -> HistoryID?
     private let end: Moment?
     private let state = Mutex(State())
 
     /// No history except the first starts after `end`.
-    init(_ names: @escaping @Sendable (Int) -> HistoryName?, until end: Moment?) {
-        self.names = names
+    init(_ historyAtIndex: @escaping @Sendable (Int) -> HistoryID?, until end: Moment?) {
+        self.historyAtIndex = historyAtIndex
         self.end = end
     }
 
     var outcome: (Statistics, Int) { state.withLock { ($0.total, $0.violations) } }
 
-    func work() {
-        let blueprints = Blueprints()
-        while let name = take() {
-            let result = History.run(HistoryPlan(seed: name.seed, mode: name.mode), blueprints: blueprints)
-            let isKnown = OnceFailed.open.contains(name)
+    func runUntilDone() {
+        let blueprints = SimulatedConfigurationCache()
+        while let name = nextHistory() {
+            let result = History.run(HistoryPlan(seed: name.seed, mode: name.mode), configurations: blueprints)
+            let isKnown = RegressionSeeds.knownFailures.contains(name)
             state.withLock { state in
                 state.total.add(result.statistics)
                 if result.violation != nil, !isKnown { state.violations += 1 }
@@ -84,10 +84,10 @@ final class Batch: Sendable {
         }
     }
 
-    private func take() -> HistoryName? {
+    private func nextHistory() -> HistoryID? {
         state.withLock { state in
             if state.next > 0, let end, SystemTime().now >= end { return nil }
-            guard let name = names(state.next) else { return nil }
+            guard let name = historyAtIndex(state.next) else { return nil }
             state.next += 1
             return name
         }
@@ -95,10 +95,10 @@ final class Batch: Sendable {
 }
 
 extension Violation {
-    func text(_ name: HistoryName) -> String {
+    func text(_ name: HistoryID) -> String {
         """
         seed \(seed): invariant \(invariant.rawValue) after \((at.inSeconds * 1000).rounded() / 1000) s: \(explanation)
-            to see it: \(CommandLine.arguments.first ?? "patroni-simulator") \(name.words)
+            to see it: \(CommandLine.arguments.first ?? "patroni-simulator") \(name.replayArguments)
         """
     }
 }

@@ -16,21 +16,21 @@ package struct SimulatorCommand: ParsableCommand {
     package static func start() { main() }
 }
 
-extension Mode: ExpressibleByArgument {}
+extension HistoryMode: ExpressibleByArgument {}
 
 struct ReplayHistoryCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay", abstract: "Tells the story of one history.")
 
     @Argument(help: "The seed.") var seed: UInt64
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = Mode.mixed
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = HistoryMode.mixed
 
     func run() throws {
         let plan = HistoryPlan(seed: seed, mode: mode)
         Output.line("\(plan.members.count) members, \(plan.mode.rawValue), \(plan.dynamic.text())")
         let begin = Moment(nanoseconds: 1_000_000_000_000)
-        let result = History.run(plan, blueprints: Blueprints()) { at, actor, text in
-            Output.line(Story.line(at - begin, actor, text))
+        let result = History.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
+            Output.line(TraceFormat.line(at - begin, actor, text))
         }
         if let violation = result.violation {
             Output.line("\nInvariant \(violation.invariant.rawValue) is violated: \(violation.explanation)")
@@ -40,15 +40,15 @@ struct ReplayHistoryCommand: ParsableCommand {
     }
 }
 
-enum Story {
-    static func line(_ at: Duration, _ actor: Actor, _ text: String) -> String {
+enum TraceFormat {
+    static func line(_ at: Duration, _ actor: TraceSource, _ text: String) -> String {
         let millis = at.inNanoseconds / 1_000_000
         let fraction = String(1000 + millis % 1000).dropFirst()
         let time = "\(millis / 1000).\(fraction)"
         let who =
             switch actor {
             case .member(let index): SimulatedMember.name(index).text
-            case .store: "store"
+            case .dcs: "store"
             case .fault: "FAULT"
             case .operatorCommand: "OPERATOR"
             case .world: "world"
@@ -63,9 +63,9 @@ extension Statistics {
         let hours = simulated.inSeconds / 3600
         let rate = processor > 0 ? hours / (processor / 60) : 0
         return
-            "\(histories) histories, \((hours * 10).rounded() / 10) cluster-hours, \(turns) turns, \(events) events, "
+            "\(histories) histories, \((hours * 10).rounded() / 10) cluster-hours, \(cycles) turns, \(events) events, "
             + "\(jobs) jobs, \(faults) faults, \(commands) commands, \(promotions) promotions, \(copies) copies, "
-            + "\(fencings) fencings, \(halts) halts, longest healing \(longestHealing.inSeconds.rounded()) s; "
+            + "\(fencings) fencings, \(halts) halts, longest healing \(longestRecovery.inSeconds.rounded()) s; "
             + "\((seconds * 10).rounded() / 10) s, \((processor * 10).rounded() / 10) CPU seconds, "
             + "\(rate.rounded()) cluster-hours per CPU minute; trace \(String(hash, radix: 16))"
     }

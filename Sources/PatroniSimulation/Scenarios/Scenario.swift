@@ -8,7 +8,7 @@ import PatroniSupport
 /// timed events such as `60 crash of alpha's machine, for 120 s` or `60 switchover to beta`. The resulting trace is
 /// below a line of dashes.
 struct Scenario {
-    struct Mistake: Error, CustomStringConvertible {
+    struct ParseError: Error, CustomStringConvertible {
         var description: String
     }
 
@@ -18,26 +18,26 @@ struct Scenario {
     private var lines: [String] = []
     private var until: Duration = .seconds(240)
 
-    static let mark = "----"
+    static let separator = "----"
 
-    init(_ text: String) throws(Mistake) {
+    init(_ text: String) throws(ParseError) {
         let all = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         question = all.first ?? ""
-        lines = Array(all.prefix { $0 != Self.mark })
+        lines = Array(all.prefix { $0 != Self.separator })
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
         plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
         plan.hasFencer = true
-        plan.isSteady = true
+        plan.usesTypicalValues = true
         plan.startsTogether = false
-        for line in lines.dropFirst() where !line.isEmpty && !line.hasPrefix("#") { try take(line) }
-        plan.healed = until + .seconds(600)
-        plan.judged = until + .seconds(601)
+        for line in lines.dropFirst() where !line.isEmpty && !line.hasPrefix("#") { try parseLine(line) }
+        plan.faultsEnd = until + .seconds(600)
+        plan.recoveryDeadline = until + .seconds(601)
         plan.length = until
     }
 
-    private mutating func take(_ line: String) throws(Mistake) {
+    private mutating func parseLine(_ line: String) throws(ParseError) {
         let words = line.split(separator: " ", maxSplits: 1).map(String.init)
-        guard words.count == 2 else { throw Mistake(description: "what does \"\(line)\" mean?") }
+        guard words.count == 2 else { throw ParseError(description: "what does \"\(line)\" mean?") }
         switch words[0] {
         case "members":
             plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: Int(words[1]) ?? 3)
@@ -46,27 +46,27 @@ struct Scenario {
         case "tags":
             let parts = words[1].split(separator: " ", maxSplits: 1).map(String.init)
             guard let member = plan.members.indices.first(where: { Self.name($0) == parts.first }), parts.count == 2
-            else { throw Mistake(description: "whose tags are \"\(line)\"?") }
+            else { throw ParseError(description: "whose tags are \"\(line)\"?") }
             plan.members[member].tags = try Self.object(parts[1])
         default:
-            guard let second = Int(words[0]) else { throw Mistake(description: "what does \"\(line)\" mean?") }
-            try happens(words[1], at: .seconds(second))
+            guard let second = Int(words[0]) else { throw ParseError(description: "what does \"\(line)\" mean?") }
+            try parseEvent(words[1], at: .seconds(second))
         }
     }
 
     private static func name(_ member: Int) -> String { SimulatedMember.name(member).text }
 
-    private static func object(_ text: String) throws(Mistake) -> JSONObject {
-        guard let object = (try? JSON.parse(text))?.object else { throw Mistake(description: "\(text) is no object") }
+    private static func object(_ text: String) throws(ParseError) -> JSONObject {
+        guard let object = (try? JSON.parse(text))?.object else { throw ParseError(description: "\(text) is no object") }
         return object
     }
 
-    private mutating func happens(_ text: String, at start: Duration) throws(Mistake) {
+    private mutating func parseEvent(_ text: String, at start: Duration) throws(ParseError) {
         let parts = text.split(separator: ",").map { $0.drop { $0 == " " } }
         if let sentence = parts.first, let fault = Self.faults(plan.members.count)[String(sentence)] {
             let words = parts.last?.split(separator: " ") ?? []
             let lasts = parts.count > 1 && words.count == 3 ? Int(words[1]).map { Duration.seconds($0) } : nil
-            plan.faults.append(PlannedFault(fault: fault, start: start, lasts: lasts ?? .seconds(3600), ambush: nil))
+            plan.faults.append(PlannedFault(fault: fault, start: start, duration: lasts ?? .seconds(3600), trigger: nil))
             return
         }
         if text.hasPrefix("configure ") {
@@ -74,22 +74,22 @@ struct Scenario {
             return plan.commands.append(PlannedCommand(command: command, at: start))
         }
         guard let command = Self.commands(plan.members.count)[text] else {
-            throw Mistake(description: "what does \"\(text)\" mean?")
+            throw ParseError(description: "what does \"\(text)\" mean?")
         }
         plan.commands.append(PlannedCommand(command: command, at: start))
     }
 
     /// Returns all faults, keyed by their descriptions.
     private static func faults(_ count: Int) -> [String: Fault] {
-        var all: [Fault] = [.storeOutage(isForgiving: false), .storeOutage(isForgiving: true)]
+        var all: [Fault] = [.dcsOutage(isForgiving: false), .dcsOutage(isForgiving: true)]
         for member in 0..<count {
             all += [
                 .agentCrash(member), .agentFreeze(member), .serverCrash(member), .serverFreeze(member),
-                .nodeCrash(member), .nodeFreeze(member), .isolation(member), .storeCut(member), .peersCut(member),
+                .nodeCrash(member), .nodeFreeze(member), .isolation(member), .dcsPartition(member), .peerPartition(member),
                 .stalledDisk(member),
             ]
         }
-        return Dictionary(all.map { ($0.words(name), $0) }, uniquingKeysWith: { first, _ in first })
+        return Dictionary(all.map { ($0.text(name), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
     private static func commands(_ count: Int) -> [String: OperatorCommand] {
@@ -100,32 +100,32 @@ struct Scenario {
             ]
             all.append(.stopAgent(member, startAfter: .seconds(60)))
         }
-        return Dictionary(all.map { ($0.words(name), $0) }, uniquingKeysWith: { first, _ in first })
+        return Dictionary(all.map { ($0.text(name), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
     // MARK: Output
 
     /// Runs the scenario and returns the complete file with the resulting trace.
-    func told() -> String {
+    func render() -> String {
         let begin = Moment(nanoseconds: 1_000_000_000_000)
         let first = (plan.faults.map(\.start) + plan.commands.map(\.at)).min() ?? .zero
         var story: [String] = []
-        let result = History.run(plan, blueprints: Blueprints()) { at, actor, text in
+        let result = History.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
             guard at - begin >= first, let line = Self.line(at - begin, actor, text), line != story.last else { return }
             story.append(line)
         }
         if let violation = result.violation { story.append("BROKEN: \(violation.explanation)") }
-        return (lines + [Self.mark] + story).joined(separator: "\n") + "\n"
+        return (lines + [Self.separator] + story).joined(separator: "\n") + "\n"
     }
 
     /// Formats a trace line for operators, or returns nil if it is not relevant to them.
-    private static func line(_ at: Duration, _ actor: Actor, _ text: String) -> String? {
+    private static func line(_ at: Duration, _ actor: TraceSource, _ text: String) -> String? {
         if text.hasPrefix("    log:") || text.hasPrefix("hears:") || text.contains("] asks: ") { return nil }
         if text.hasPrefix("[job-in-progress/") || text.hasPrefix("the agent dies") || text.contains("/no-action]") {
             return nil
         }
-        if case .store = actor, !text.contains("leader key"), !text.hasPrefix("sync:") { return nil }
-        let words = Story.line(at, actor, text).drop { $0 == " " }
+        if case .dcs = actor, !text.contains("leader key"), !text.hasPrefix("sync:") { return nil }
+        let words = TraceFormat.line(at, actor, text).drop { $0 == " " }
         let second = String(words.prefix { $0 != "." })
         let rest = words.drop { $0 != " " }
         return String(repeating: " ", count: max(0, 4 - second.count)) + second + rest

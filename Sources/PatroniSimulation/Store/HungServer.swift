@@ -7,18 +7,18 @@ import PatroniSupport
 struct HungServer {
     var number: Int
     /// The contents of the DCS when the disk started to hang.
-    var store: ModelStore
+    var dcs: ModelDCS
     var term: Int
     /// Whether it was the DCS leader and still acts as such. It then renews sessions without the other servers being
     /// informed.
-    var led: Bool
+    var wasLeader: Bool
     /// The fault that causes the hang, and whose end resolves it.
     var fault: Fault
 }
 
 /// Which DCS servers a request requires.
-enum StoreAudience {
-    case majority
+enum ModelConsistency {
+    case quorum
     /// The DCS leader according to the contacted server.
     case leader
     /// Only the contacted server, in its current state.
@@ -26,34 +26,34 @@ enum StoreAudience {
 }
 
 /// A server's response, with its revision and term.
-struct StoreAnswer<Value: Sendable>: Sendable {
+struct ModelDCSResponse<Value: Sendable>: Sendable {
     var value: Value
     var revision: Int64
     var term: Int
 }
 
 /// The DCS server that a member's client uses.
-struct StoreLink {
+struct DCSLink {
     static let servers = 3
 
     private(set) var server: Int
     /// Increases whenever the client switches servers.
     private(set) var generation = 0
     /// The number of DCS leader elections seen in responses.
-    private(set) var terms = 0
-    private var heard: Int?
+    private(set) var electionCount = 0
+    private var highestTerm: Int?
 
     /// Members start with different servers.
     init(member: Int) { server = member % Self.servers }
 
-    mutating func hear(_ term: Int) {
+    mutating func observeTerm(_ term: Int) {
         // An isolated server still reports an old term, which is ignored.
-        guard term > heard ?? 0 else { return }
-        if heard != nil { terms += 1 }
-        heard = term
+        guard term > highestTerm ?? 0 else { return }
+        if highestTerm != nil { electionCount += 1 }
+        highestTerm = term
     }
 
-    mutating func leave(_ number: Int) {
+    mutating func switchServer(from number: Int) {
         guard server == number else { return }
         server = (server + 1) % Self.servers
         generation += 1
@@ -61,41 +61,41 @@ struct StoreLink {
 }
 
 extension World {
-    func isHung(_ server: Int) -> Bool { storeTrouble.hung?.number == server }
+    func isHung(_ server: Int) -> Bool { dcsFaults.hung?.number == server }
 
     /// If `ofLeader` is true, the server that the leader uses hangs. Otherwise one that a replica uses does.
     func setHung(_ fault: Fault, ofLeader: Bool, led: Bool, _ isOn: Bool) {
         guard isOn else {
-            guard storeTrouble.hung?.fault == fault else { return }
-            storeTrouble.hung = nil
+            guard dcsFaults.hung?.fault == fault else { return }
+            dcsFaults.hung = nil
             return resumeWatches()
         }
-        guard storeTrouble.hung == nil else { return }
-        let leader = store.cluster.leader?.name
-        let user = members.first { ($0.name == leader) == ofLeader && $0.life != nil } ?? members[0]
-        let number = user.life?.link.server ?? user.index % StoreLink.servers
-        storeTrouble.hung = HungServer(number: number, store: store, term: storeTrouble.term, led: led, fault: fault)
+        guard dcsFaults.hung == nil else { return }
+        let leader = dcs.cluster.leader?.name
+        let user = members.first { ($0.name == leader) == ofLeader && $0.incarnation != nil } ?? members[0]
+        let number = user.incarnation?.link.server ?? user.index % DCSLink.servers
+        dcsFaults.hung = HungServer(number: number, dcs: dcs, term: dcsFaults.term, wasLeader: led, fault: fault)
         guard led else { return }
         // The next DCS leader gives every session its full TTL.
-        storeTrouble.term += 1
-        store.extendAll(at: now)
+        dcsFaults.term += 1
+        dcs.extendAll(at: now)
     }
 
     /// Executes an operation on `server` and returns its response.
-    func answer<Value: Sendable>(
-        of server: Int, for audience: StoreAudience, _ operation: (inout ModelStore, Moment) -> Value
-    ) -> StoreAnswer<Value> {
-        guard var hung = storeTrouble.hung, hung.number == server, audience != .majority else {
-            let value = change { operation(&$0, now) }
-            return StoreAnswer(value: value, revision: store.revision, term: storeTrouble.term)
+    func response<Value: Sendable>(
+        of server: Int, for audience: ModelConsistency, _ operation: (inout ModelDCS, Moment) -> Value
+    ) -> ModelDCSResponse<Value> {
+        guard var hung = dcsFaults.hung, hung.number == server, audience != .quorum else {
+            let value = mutateDCS { operation(&$0, now) }
+            return ModelDCSResponse(value: value, revision: dcs.revision, term: dcsFaults.term)
         }
         let value: Value
-        if audience == .leader, !hung.led {
-            value = change { operation(&$0, now) }
+        if audience == .leader, !hung.wasLeader {
+            value = mutateDCS { operation(&$0, now) }
         } else {
-            value = operation(&hung.store, now)
-            storeTrouble.hung = hung
+            value = operation(&hung.dcs, now)
+            dcsFaults.hung = hung
         }
-        return StoreAnswer(value: value, revision: hung.store.revision, term: hung.term)
+        return ModelDCSResponse(value: value, revision: hung.dcs.revision, term: hung.term)
     }
 }

@@ -1,9 +1,9 @@
 // The reachability and latency between the nodes of the simulated network.
 
 /// A node of the simulated network.
-enum Node: Hashable {
+enum NetworkNode: Hashable {
     case member(Int)
-    case store
+    case dcs
     /// The site that a standby cluster replicates from.
     case remote
 }
@@ -21,23 +21,23 @@ struct ModelNetwork {
         delays = Array(repeating: .zero, count: size * size)
     }
 
-    private func index(_ from: Node, _ to: Node) -> Int { number(from) * size + number(to) }
+    private func index(_ from: NetworkNode, _ to: NetworkNode) -> Int { number(from) * size + number(to) }
 
-    private func number(_ node: Node) -> Int {
+    private func number(_ node: NetworkNode) -> Int {
         switch node {
         case .member(let index): index
-        case .store: size - 2
+        case .dcs: size - 2
         case .remote: size - 1
         }
     }
 
-    func isOpen(_ from: Node, _ to: Node) -> Bool { blocks[index(from, to)] == 0 }
-    func delay(_ from: Node, _ to: Node) -> Duration { delays[index(from, to)] }
+    func isOpen(_ from: NetworkNode, _ to: NetworkNode) -> Bool { blocks[index(from, to)] == 0 }
+    func delay(_ from: NetworkNode, _ to: NetworkNode) -> Duration { delays[index(from, to)] }
 
     /// Whether no direction is blocked or delayed.
-    var isSound: Bool { blocks.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
+    var isHealthy: Bool { blocks.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
 
-    mutating func block(_ from: Node, _ to: Node) { blocks[index(from, to)] += 1 }
-    mutating func unblock(_ from: Node, _ to: Node) { blocks[index(from, to)] -= 1 }
-    mutating func slow(_ from: Node, _ to: Node, by extra: Duration) { delays[index(from, to)] += extra }
+    mutating func block(_ from: NetworkNode, _ to: NetworkNode) { blocks[index(from, to)] += 1 }
+    mutating func unblock(_ from: NetworkNode, _ to: NetworkNode) { blocks[index(from, to)] -= 1 }
+    mutating func slow(_ from: NetworkNode, _ to: NetworkNode, by extra: Duration) { delays[index(from, to)] += extra }
 }

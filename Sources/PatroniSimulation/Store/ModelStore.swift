@@ -6,32 +6,32 @@ import PatroniPorts
 import PatroniSupport
 
 /// Keeps a cluster's keys as etcd does: strings with revisions, some of which are attached to a session.
-struct ModelStore {
+struct ModelDCS {
     private var keys: [String: StoredKey] = [:]
     private var created: [String: Int64] = [:]
     /// The last change of every key, including deleted ones, for streams that start later.
-    private var last: [String: KeyEvent] = [:]
+    private var lastEvents: [String: KeyEvent] = [:]
     private(set) var revision: Int64 = 1
     private(set) var sessions: [Int: Session] = [:] {
-        didSet { nextExpiry = sessions.values.lazy.map { $0.ends }.min() }
+        didSet { nextExpiry = sessions.values.lazy.map { $0.expiresAt }.min() }
     }
     private(set) var nextExpiry: Moment?
     private var lastSession = 0
     /// The changes since the last call to `takeChanges()`, with the previous values.
     private var changed: [(event: KeyEvent, before: String?)] = []
     private var reader = ClusterReader()
-    private var meaning: (cluster: Cluster, revision: Int64) = (Cluster(), 0)
+    private var parsed: (cluster: Cluster, revision: Int64) = (Cluster(), 0)
     /// The cluster that the keys describe.
     var cluster: Cluster {
         mutating get {
-            if meaning.revision != revision { meaning = (reader.read(keys), revision) }
-            return meaning.cluster
+            if parsed.revision != revision { parsed = (reader.read(keys), revision) }
+            return parsed.cluster
         }
     }
 
     struct Session {
         var ttl: Duration
-        var ends: Moment
+        var expiresAt: Moment
     }
 
     mutating func takeChanges() -> [(event: KeyEvent, before: String?)] {
@@ -43,34 +43,34 @@ struct ModelStore {
 
     mutating func grant(_ ttl: Duration, at now: Moment) -> String {
         lastSession += 1
-        sessions[lastSession] = Session(ttl: ttl, ends: now + ttl)
+        sessions[lastSession] = Session(ttl: ttl, expiresAt: now + ttl)
         return String(lastSession)
     }
 
     /// Renews a session and returns its TTL, or nil if it has expired.
     mutating func keepAlive(_ id: String, at now: Moment) -> Duration? {
         guard let number = Int(id), let ttl = sessions[number]?.ttl else { return nil }
-        sessions[number]?.ends = now + ttl
+        sessions[number]?.expiresAt = now + ttl
         return ttl
     }
 
     /// Returns when the key expires unless its session is renewed.
     func expiry(of key: String) -> Moment? {
-        keys[key]?.session.flatMap { Int($0) }.flatMap { sessions[$0]?.ends }
+        keys[key]?.session.flatMap { Int($0) }.flatMap { sessions[$0]?.expiresAt }
     }
 
     /// Gives every session its full TTL again, as etcd does after an outage.
     mutating func extendAll(at now: Moment) {
-        sessions = sessions.mapValues { Session(ttl: $0.ttl, ends: now + $0.ttl) }
+        sessions = sessions.mapValues { Session(ttl: $0.ttl, expiresAt: now + $0.ttl) }
     }
 
     /// Removes the expired sessions and the keys attached to them.
     mutating func expire(at now: Moment) {
         guard let nextExpiry, nextExpiry <= now else { return }
-        for session in sessions.filter({ $0.value.ends <= now }).keys.sorted() {
+        for session in sessions.filter({ $0.value.expiresAt <= now }).keys.sorted() {
             sessions[session] = nil
             let names = keys.filter { $0.value.session == String(session) }.keys.sorted()
-            change { store in for name in names { store.set(name, nil) } }
+            change { dcs in for name in names { dcs.set(name, nil) } }
         }
     }
 
@@ -78,20 +78,20 @@ struct ModelStore {
 
     // MARK: Keys
 
-    func read() -> KeyReading { KeyReading(keys: keys, revision: revision) }
+    func read() -> KeySnapshot { KeySnapshot(keys: keys, revision: revision) }
 
     /// Returns the number of keys and whether any was written after `base`.
-    func glance(after base: Int64) -> KeyGlance {
-        KeyGlance(
+    func checkForChanges(after base: Int64) -> KeyChangeCheck {
+        KeyChangeCheck(
             hasNews: keys.contains { $0.value.version.number ?? 0 > base }, count: keys.count, revision: revision)
     }
 
     func events(from revision: Int64) -> [KeyEvent] {
-        last.values.filter { $0.revision >= revision }.sorted { ($0.revision, $0.key) < ($1.revision, $1.key) }
+        lastEvents.values.filter { $0.revision >= revision }.sorted { ($0.revision, $0.key) < ($1.revision, $1.key) }
     }
 
     @discardableResult
-    mutating func write(_ write: KeyWrite) -> KeyWritten {
+    mutating func write(_ write: KeyWrite) -> KeyWriteResult {
         let found = keys[write.key]
         let holds =
             switch write.condition {
@@ -101,16 +101,16 @@ struct ModelStore {
             case .value(let value): found?.value == value
             }
         guard holds else {
-            return .refused(found.map { FoundKey($0, created: created[write.key] ?? 0) }, wasRepeated: false)
+            return .refused(found.map { ExistingKey($0, creationRevision: created[write.key] ?? 0) }, wasRepeated: false)
         }
         for case .put(_, _, let session) in write.operations where !isAlive(session) { return .sessionLost }
-        let hasChanged = change { store in
+        let hasChanged = change { dcs in
             for operation in write.operations {
                 switch operation {
                 case .put(let key, let value, let session):
-                    store.set(key, StoredKey(value: value, version: KeyVersion(store.revision), session: session))
-                case .delete(let key): store.set(key, nil)
-                case .deleteAll: for key in store.keys.keys.sorted() { store.set(key, nil) }
+                    dcs.set(key, StoredKey(value: value, version: KeyVersion(dcs.revision), session: session))
+                case .delete(let key): dcs.set(key, nil)
+                case .deleteAll: for key in dcs.keys.keys.sorted() { dcs.set(key, nil) }
                 }
             }
         }
@@ -119,7 +119,7 @@ struct ModelStore {
 
     /// Applies all changes of one request at the same revision. Returns false if nothing changed.
     @discardableResult
-    private mutating func change(_ work: (inout ModelStore) -> Void) -> Bool {
+    private mutating func change(_ work: (inout ModelDCS) -> Void) -> Bool {
         let count = changed.count
         revision += 1
         work(&self)
@@ -133,7 +133,7 @@ struct ModelStore {
         keys[key] = stored
         if stored == nil { created[key] = nil } else if before == nil { created[key] = revision }
         let event = KeyEvent(key, revision, stored)
-        last[key] = event
+        lastEvents[key] = event
         changed.append((event, before?.value))
     }
 
@@ -152,14 +152,14 @@ struct ModelStore {
     /// Restores the keys, sessions and revision of a backup without generating events. Session IDs are never reused.
     /// The dynamic configuration and the failover request keep their values, because restoring those is the operator's
     /// own decision.
-    mutating func restore(_ backup: ModelStore) {
+    mutating func restore(_ backup: ModelDCS) {
         let current = self
         self = backup
         lastSession = current.lastSession
         for key in [ClusterKey.configuration, ClusterKey.failover] where keys[key] != nil {
             keys[key]?.value = current.keys[key]?.value ?? "{}"
         }
-        (changed, last, meaning) = ([], [:], (Cluster(), 0))
+        (changed, lastEvents, parsed) = ([], [:], (Cluster(), 0))
     }
 
     mutating func deleteAll() { write(KeyWrite("", [.deleteAll])) }

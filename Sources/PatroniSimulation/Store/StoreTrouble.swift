@@ -1,29 +1,29 @@
 // The currently active faults of the model DCS.
 
-struct StoreTrouble {
+struct ModelDCSFaults {
     /// The number of active outages, which can overlap. The DCS does not respond during an outage.
     var outages = 0
     /// The additional latency of every request.
     var delay: Duration = .zero
     /// The percentage of requests that are lost, by member. `lostResponses` is the same for responses.
     var lostRequests: [Int: Int] = [:]
-    var lostAnswers: [Int: Int] = [:]
+    var lostResponses: [Int: Int] = [:]
     /// The additional delay of conditional writes, by member.
-    var strayWrites: [Int: Duration] = [:]
+    var delayedWrites: [Int: Duration] = [:]
 
     /// The DCS server that responds without a quorum, if any.
     var hung: HungServer?
     /// The contents that a restore brings back.
-    var backup: ModelStore?
+    var backup: ModelDCS?
     /// Increases with each election among the DCS servers.
     var term = 1
 
     /// The requests that arrived during the outage. They are lost if the servers restart.
-    var held: [() -> Void] = []
+    var bufferedRequests: [() -> Void] = []
 
-    var isTroubled: Bool {
-        isOut || hung != nil || delay > .zero || !lostRequests.isEmpty || !lostAnswers.isEmpty || !strayWrites.isEmpty
+    var isAnyActive: Bool {
+        isDown || hung != nil || delay > .zero || !lostRequests.isEmpty || !lostResponses.isEmpty || !delayedWrites.isEmpty
     }
 
-    var isOut: Bool { outages > 0 }
+    var isDown: Bool { outages > 0 }
 }

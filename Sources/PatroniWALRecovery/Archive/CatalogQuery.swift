@@ -9,29 +9,29 @@ import PatroniWAL
 /// row shows whether the row has changed.
 struct CatalogQuery {
     /// SQL that makes names schema-qualified and all text UTF-8.
-    static let session = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
+    static let sessionSetup = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
 
     let connection: SQLConnection
     let deadline: Moment
 
     /// Returns the definitions for the given relation files. The connection must have executed ``sessionSetup``.
     func database(named name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
-        -> KeptCatalog.Database?
+        -> CatalogSnapshot.Database?
     {
-        guard var database = try await decode(KeptCatalog.Database.self, Self.database, [])?.first,
+        guard var database = try await decode(CatalogSnapshot.Database.self, Self.database, [])?.first,
             let relations = try await decode(
-                KeptCatalog.Relation.self, Self.relations,
-                [Self.list(files.map(\.tablespace)), Self.list(files.map(\.number)), forkXID.map(String.init)]),
+                CatalogSnapshot.Relation.self, Self.relations,
+                [Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.number)), forkXID.map(String.init)]),
             let types = try await decode(
-                KeptCatalog.DataType.self, Self.types,
-                [Self.list(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])
+                CatalogSnapshot.DataType.self, Self.types,
+                [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])
         else { return nil }
         (database.name, database.relations, database.types) = (name, relations, types)
         if database.characters != nil { database.characters = try await characters(of: database.encoding) }
         return database
     }
 
-    static func list(_ numbers: some Sequence<UInt32>) -> String {
+    static func arrayLiteral(_ numbers: some Sequence<UInt32>) -> String {
         "{\(numbers.map(String.init).joined(separator: ","))}"
     }
 
@@ -54,7 +54,7 @@ struct CatalogQuery {
                 let rows = try await connection.query(query, ["\\x" + String(byte, radix: 16), encoding], by: deadline)
                 characters.append(rows.first?[0] ?? "")
             } catch {
-                if error.isConnectionGone { throw error }
+                if error.isConnectionUnusable { throw error }
                 characters.append("")
             }
         }

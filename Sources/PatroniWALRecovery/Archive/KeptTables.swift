@@ -6,29 +6,29 @@ import SystemPackage
 
 /// Reads and writes `catalog.json` and the `tables.json` of earlier releases. `tables.json` does not record whether a
 /// definition was valid at the fork, so its tables are used only for comments. All methods block.
-struct KeptTables: Sendable {
+struct CatalogFiles: Sendable {
     static let catalogFile = "catalog.json"
     private static let legacyFile = "tables.json"
     private static let sizeLimit = 64 << 20
 
-    private(set) var catalog: KeptCatalog
+    private(set) var catalog: CatalogSnapshot
 
-    init(_ catalog: KeptCatalog) { self.catalog = catalog }
+    init(_ catalog: CatalogSnapshot) { self.catalog = catalog }
 
-    init(in folder: FilePath) throws {
+    init(in directory: FilePath) throws {
         func read(_ name: String) throws -> JSON? {
-            guard FileReading.exists(folder.appending(name)) else { return nil }
-            return try JSON.parse(try FileReading.bytes(folder.appending(name), limit: Self.sizeLimit))
+            guard FileReading.exists(directory.appending(name)) else { return nil }
+            return try JSON.parse(try FileReading.bytes(directory.appending(name), limit: Self.sizeLimit))
         }
-        catalog = try read(Self.catalogFile)?.decoded(KeptCatalog.self) ?? KeptCatalog()
+        catalog = try read(Self.catalogFile)?.decoded(CatalogSnapshot.self) ?? CatalogSnapshot()
         for table in (try? read(Self.legacyFile))?["files"]?.array ?? [] { addLegacy(table) }
     }
 
     /// - Parameter keepsLegacy: Whether an existing `tables.json` is left unchanged.
-    func write(in folder: FilePath, keepsLegacy: Bool = false) throws(FileError) {
-        if !keepsLegacy { try AtomicFile.write(folder.appending(Self.legacyFile), legacy.text() + "\n") }
+    func write(in directory: FilePath, keepsLegacy: Bool = false) throws(FileError) {
+        if !keepsLegacy { try AtomicFile.write(directory.appending(Self.legacyFile), legacy.text() + "\n") }
         let json = (try? JSON(encoding: catalog)) ?? .null
-        try AtomicFile.write(folder.appending(Self.catalogFile), json.text() + "\n")
+        try AtomicFile.write(directory.appending(Self.catalogFile), json.text() + "\n")
     }
 
     private mutating func addLegacy(_ table: JSON) {
@@ -41,17 +41,17 @@ struct KeptTables: Sendable {
         guard let columns = table["columns"]?.array, !columns.isEmpty,
             !catalog.databases[index].relations.contains(where: { $0.file == file || $0.oid == file })
         else { return }
-        var relation = KeptCatalog.Relation(
+        var relation = CatalogSnapshot.Relation(
             oid: file, name: table["name"]?.string ?? "", tablespace: number(table, "tablespace"), file: file)
         for item in columns {
-            var type = KeptCatalog.DataType(
+            var type = CatalogSnapshot.DataType(
                 oid: number(item, "number"), name: item["type"]?.string ?? "", length: Int(item["length"]?.int ?? 0),
                 alignment: Int(item["alignment"]?.int ?? 0))
             type.labels = (item["labels"]?.object?.pairs ?? []).map {
                 .init(oid: UInt32($0.key) ?? 0, text: $0.value.string ?? "")
             }
             if !type.labels.isEmpty { type.kind = .enumeration }
-            var column = KeptCatalog.Column(
+            var column = CatalogSnapshot.Column(
                 name: item["name"]?.string ?? "", type: type.oid, length: type.length, alignment: type.alignment)
             (column.isDropped, column.isGenerated) = (item["dropped"] == true, item["generated"] == true)
             (column.isIdentityAlways, column.isKey) = (item["always_given"] == true, item["key"] == true)

@@ -6,58 +6,58 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct KeptTails: Sendable {
+struct LostWALRepository: Sendable {
     /// The candidate root directories. The first writable one is used.
-    let places: [FilePath]
+    let roots: [FilePath]
 
-    static let record = "lost.json"
-    private static let unfinished = ".unfinished"
+    static let recordFile = "lost.json"
+    private static let unfinishedSuffix = ".unfinished"
 
     /// If `wal` is a symbolic link, a directory next to its target is the second candidate, because the parent of the
     /// data directory might not be writable.
     init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
-            places = [directory]
+            roots = [directory]
         } else {
-            let other = FileReading.link(wal).flatMap { _ in FileReading.realPath(wal) }
-            places = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
+            let other = FileReading.linkTarget(wal).flatMap { _ in FileReading.realPath(wal) }
+            roots = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
         }
     }
 
     /// Returns all readable entries, newest first.
     func all() -> [(folder: FilePath, tail: LostTail)] {
-        folders.compactMap { folder in Self.readRecord(in: folder).map { (folder, $0) } }.sorted {
+        directories.compactMap { directory in Self.readRecord(in: directory).map { (directory, $0) } }.sorted {
             $0.tail.at > $1.tail.at
         }
     }
 
     /// Returns a placeholder entry for each directory whose record is missing or damaged.
     func unreadable(member: MemberName) -> [LostTail] {
-        folders.compactMap { folder in
-            let parts = folder.fileName.split(separator: "-")
+        directories.compactMap { directory in
+            let parts = directory.fileName.split(separator: "-")
             guard parts.count == 3, let timeline = UInt32(parts[1]), let fork = UInt64(parts[2], radix: 16),
-                Self.readRecord(in: folder) == nil
+                Self.readRecord(in: directory) == nil
             else { return nil }
             var tail = LostTail(
                 member: member, at: WallTime(microseconds: 0), timeline: Timeline(timeline), fork: LSN(fork))
-            tail.problems = ["could not read \"\(folder)/\(Self.record)\""]
+            tail.problems = ["could not read \"\(directory)/\(Self.recordFile)\""]
             return tail
         }
     }
 
-    static func readRecord(in folder: FilePath) -> LostTail? {
-        guard let bytes = try? FileReading.bytes(folder.appending(record), limit: 64 << 20),
+    static func readRecord(in directory: FilePath) -> LostTail? {
+        guard let bytes = try? FileReading.bytes(directory.appending(recordFile), limit: 64 << 20),
             var tail = LostTail(json: try? JSON.parse(bytes))
         else { return nil }
         // The directory might have been moved.
-        if tail.folder != nil { tail.folder = folder.string }
+        if tail.directory != nil { tail.directory = directory.string }
         return tail
     }
 
-    private var folders: [FilePath] {
-        places.flatMap { place in
-            ((try? FileReading.names(in: place)) ?? []).filter { !$0.hasSuffix(Self.unfinished) }.map {
-                place.appending($0)
+    private var directories: [FilePath] {
+        roots.flatMap { root in
+            ((try? FileReading.names(in: root)) ?? []).filter { !$0.hasSuffix(Self.unfinishedSuffix) }.map {
+                root.appending($0)
             }
         }
     }
@@ -65,25 +65,25 @@ struct KeptTails: Sendable {
     /// Returns the first writable root directory, after removing the remains of interrupted attempts from it.
     func prepare() throws(FileError) -> FilePath {
         var problem: FileError?
-        for place in places {
+        for root in roots {
             do throws(FileError) {
-                try FileTree.create(place)
-                for name in try FileReading.names(in: place) where name.hasSuffix(Self.unfinished) {
-                    try FileTree.remove(place.appending(name))
+                try FileTree.create(root)
+                for name in try FileReading.names(in: root) where name.hasSuffix(Self.unfinishedSuffix) {
+                    try FileTree.remove(root.appending(name))
                 }
-                guard Machine.mayWrite(place) else { throw FileError("write to", place, Errno(EACCES)) }
-                return place
+                guard SystemInfo.isWritable(root) else { throw FileError("write to", root, Errno(EACCES)) }
+                return root
             } catch { problem = problem ?? error }
         }
-        throw problem ?? FileError("create", places.first ?? "", Errno(EACCES))
+        throw problem ?? FileError("create", roots.first ?? "", Errno(EACCES))
     }
 
     /// Writes an entry and returns the tail as stored. `files` lists the file names in `wal` and the number of bytes to
     /// copy from each.
     func write(
-        _ tail: LostTail, _ tables: KeptTables?, in place: FilePath, _ files: [(name: String, count: Int)],
+        _ tail: LostTail, _ tables: CatalogFiles?, in root: FilePath, _ files: [(name: String, count: Int)],
         from wal: FilePath,
-        _ permission: Permission = Permission()
+        _ permission: JobToken = JobToken()
     )
         throws(FileError)
         -> LostTail
@@ -93,20 +93,20 @@ struct KeptTails: Sendable {
         let name =
             "\(day)T\(parts.hour.padded(2))\(parts.minute.padded(2))\(parts.second.padded(2))"
             + "-\(tail.timeline)-\(String(tail.fork.rawValue, radix: 16, uppercase: true))"
-        let (folder, temporary) = (place.appending(name), place.appending("\(name)\(Self.unfinished)"))
+        let (directory, temporary) = (root.appending(name), root.appending("\(name)\(Self.unfinishedSuffix)"))
         var tail = tail
-        tail.folder = files.isEmpty ? nil : folder.string
+        tail.directory = files.isEmpty ? nil : directory.string
         do throws(FileError) {
             try FileTree.remove(temporary)
             try FileTree.create(temporary)
             for file in files {
-                if permission.isCalledOff { throw FileError("copy", FilePath(file.name), Errno(ECANCELED)) }
-                try FileCopy.make(temporary.appending(file.name), from: wal.appending(file.name), first: file.count)
+                if permission.isCancelled { throw FileError("copy", FilePath(file.name), Errno(ECANCELED)) }
+                try FileCopy.create(temporary.appending(file.name), from: wal.appending(file.name), first: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try AtomicFile.write(temporary.appending(Self.record), tail.json.text(.spaced) + "\n")
-            try FileTree.remove(folder)
-            try DurableFile.move(temporary, to: folder)
+            try AtomicFile.write(temporary.appending(Self.recordFile), tail.json.text(.spaced) + "\n")
+            try FileTree.remove(directory)
+            try DurableFile.move(temporary, to: directory)
         } catch {
             try? FileTree.remove(temporary)
             throw error
@@ -115,9 +115,9 @@ struct KeptTails: Sendable {
     }
 
     /// Replaces the metadata of a tail whose WAL is already stored.
-    static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: FilePath) throws(FileError) {
-        try tables.write(in: folder)
-        try AtomicFile.write(folder.appending(record), tail.json.text(.spaced) + "\n")
+    static func rewrite(_ tail: LostTail, _ tables: CatalogFiles, in directory: FilePath) throws(FileError) {
+        try tables.write(in: directory)
+        try AtomicFile.write(directory.appending(recordFile), tail.json.text(.spaced) + "\n")
     }
 
     // MARK: limits
@@ -125,37 +125,37 @@ struct KeptTails: Sendable {
     /// Removes expired entries, and then the oldest WAL until another `room` bytes fit within `limit`. Returns log
     /// messages.
     func trim(_ limit: Int, days: Int, room: Int = 0, now: WallTime) -> [String] {
-        var done: [String] = []
-        var left = max(0, limit - room)
-        for (folder, tail) in all() {
+        var messages: [String] = []
+        var remaining = max(0, limit - room)
+        for (directory, tail) in all() {
             if now - tail.at > .seconds(days * 86400) {
-                if (try? FileTree.remove(folder)) != nil {
-                    done.append("removed \(folder): it is older than \(days) days")
+                if (try? FileTree.remove(directory)) != nil {
+                    messages.append("removed \(directory): it is older than \(days) days")
                 }
                 continue
             }
-            let size = Self.size(of: folder)
-            if size <= left {
-                left -= size
+            let size = Self.size(of: directory)
+            if size <= remaining {
+                remaining -= size
                 continue
             }
-            left = 0
-            guard tail.folder != nil else { continue }
+            remaining = 0
+            guard tail.directory != nil else { continue }
             do throws(FileError) {
                 var tail = tail
-                tail.folder = nil
+                tail.directory = nil
                 tail.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try AtomicFile.write(folder.appending(Self.record), tail.json.text(.spaced) + "\n")
-                for name in try FileReading.names(in: folder) where name != Self.record {
-                    try FileTree.remove(folder.appending(name))
+                try AtomicFile.write(directory.appending(Self.recordFile), tail.json.text(.spaced) + "\n")
+                for name in try FileReading.names(in: directory) where name != Self.recordFile {
+                    try FileTree.remove(directory.appending(name))
                 }
-                done.append("removed the WAL in \(folder): there is more than postgresql.lost_wal.size allows")
-            } catch { done.append("\(error)") }
+                messages.append("removed the WAL in \(directory): there is more than postgresql.lost_wal.size allows")
+            } catch { messages.append("\(error)") }
         }
-        return done
+        return messages
     }
 
-    private static func size(of folder: FilePath) -> Int {
-        ((try? FileReading.names(in: folder)) ?? []).reduce(0) { $0 + FileReading.space(of: folder.appending($1)) }
+    private static func size(of directory: FilePath) -> Int {
+        ((try? FileReading.names(in: directory)) ?? []).reduce(0) { $0 + FileReading.allocatedSize(of: directory.appending($1)) }
     }
 }

@@ -7,12 +7,12 @@ import PatroniSupport
 import SystemPackage
 
 package struct LossDecoderProgram {
-    private let folder: FilePath
+    private let directory: FilePath
 
     /// - Parameter arguments: The command line without the program name.
     package init?(_ arguments: [String]) {
         guard arguments.count == 2, arguments[0] == LossDecoderProcess.argument else { return nil }
-        folder = FilePath(arguments[1])
+        directory = FilePath(arguments[1])
     }
 
     package func start() -> Never {
@@ -22,7 +22,7 @@ package struct LossDecoderProgram {
         if score >= 0 { Output.write("1000", to: score) }
         let time = SystemTime()
         var (buffer, lastWrite) = ([UInt8](), time.now)
-        TailDecoder.decode(folder) { event in
+        TailDecoder.decode(directory) { event in
             let isOverdue = event == .progress && time.now - lastWrite > .seconds(1)
             if event == .progress, !isOverdue { return }
             buffer += event.line.utf8

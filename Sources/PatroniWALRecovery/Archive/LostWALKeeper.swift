@@ -51,16 +51,16 @@ package final class LostWALKeeper {
         case .none: log.info("nothing is lost: all that this member has is part of the history of \(name)")
         case .unknown(let reason): log.warning("whether transactions are lost is not known: \(reason)")
         case .at(let fork):
-            let tail = await TailKeeper(server: server, logger: log, time: time).keep(
-                fork, names: rewind.source(leader))
-            unwrittenLoss = tail.isWritten ? nil : tail
+            let tail = await DivergedWALPreserver(server: server, logger: log, time: time).preserve(
+                fork, names: rewind.sourceConnection(leader))
+            unwrittenLoss = tail.isPersisted ? nil : tail
             logSummary(of: tail)
         }
     }
 
     /// Keeps `tail` in memory for ``losses(by:)`` if it could not be written to disk.
     package func retainIfUnwritten(_ tail: LostTail) {
-        if !tail.isWritten { unwrittenLoss = tail }
+        if !tail.isPersisted { unwrittenLoss = tail }
     }
 
     package func serverWillStart(_ server: LocalServer, asReplica: Bool) async {
@@ -74,7 +74,7 @@ package final class LostWALKeeper {
         Task {
             wasFirstPrimary = false
             guard let server = try? await instance.server() else { return }
-            await TailKeeper(server: server, logger: log, time: time).recordRestart()
+            await DivergedWALPreserver(server: server, logger: log, time: time).recordRestart()
         }
     }
 
@@ -88,14 +88,14 @@ package final class LostWALKeeper {
     }
 
     private func logSummary(of tail: LostTail) {
-        guard let loss = tail.loss, !loss.isNothing else {
-            if tail.loss == nil { log.warning("\(tail.sentence)") } else { log.info("\(tail.sentence)") }
+        guard let loss = tail.loss, !loss.isEmpty else {
+            if tail.loss == nil { log.warning("\(tail.summary)") } else { log.info("\(tail.summary)") }
             return
         }
         let tables = loss.tables.prefix(10).map { "\($0)" }
         let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
-        log.warning("\(tail.sentence). \((tables + more).joined(separator: "; "))")
-        if let directory = tail.folder { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
+        log.warning("\(tail.summary). \((tables + more).joined(separator: "; "))")
+        if let directory = tail.directory { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
         for problem in tail.problems { log.warning("lost transactions: \(problem)") }
     }
 
@@ -106,7 +106,7 @@ package final class LostWALKeeper {
         let (settings, name) = (instance.settings, instance.name)
         let wal = settings.dataDirectory.appending("pg_wal")
         let written = await offPool(by: deadline, time: time) { () -> [LostTail] in
-            let kept = KeptTails(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
+            let kept = LostWALRepository(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
             return kept.all().map(\.tail) + kept.unreadable(member: name)
         }
         return [unwrittenLoss].compactMap { $0 } + (written ?? [])
@@ -116,7 +116,7 @@ package final class LostWALKeeper {
     package func lostChanges(by deadline: Moment) async -> [LostChanges] {
         var all: [LostChanges] = []
         var remainingBytes = 4 << 20
-        for tail in await losses(by: deadline) where tail.loss?.isNothing != true {
+        for tail in await losses(by: deadline) where tail.loss?.isEmpty != true {
             var (parser, collector) = (LossEventParser(), LostChangesCollector(tail))
             for await bytes in LossDecoderProcess.stream(tail) {
                 for event in parser.parse(bytes) { collector.add(event) }
@@ -132,7 +132,7 @@ package final class LostWALKeeper {
     /// Looks up missing table names on the running server. The server is not queried if no name is missing.
     private func resolveTableNames() async {
         guard tracker.isRunning, let server = try? await instance.server() else { return }
-        await TailKeeper(server: server, logger: log, time: time).nameTables(
+        await DivergedWALPreserver(server: server, logger: log, time: time).resolvePendingNames(
             connections.settings.localConnection(.patroni))
     }
 }

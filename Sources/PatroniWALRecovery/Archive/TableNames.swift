@@ -11,13 +11,13 @@ struct TableNames: Sendable, Hashable {
         /// The quoted, schema-qualified name.
         var name: String
         /// The table's OID.
-        var number: UInt32
+        var oid: UInt32
         /// The value of `pg_class.relkind`, such as `r` for a table and `m` for a materialized view.
         var kind: String
-        var isOfCatalogue: Bool
+        var isSystemCatalog: Bool
 
         /// Whether the relation contains user data, which includes large objects.
-        var isTable: Bool { (kind == "r" || kind == "m") && (!isOfCatalogue || name == "pg_catalog.pg_largeobject") }
+        var isTable: Bool { (kind == "r" || kind == "m") && (!isSystemCatalog || name == "pg_catalog.pg_largeobject") }
     }
 
     var databases: [UInt32: String] = [:]
@@ -25,41 +25,41 @@ struct TableNames: Sendable, Hashable {
     var tables: [CommittedRows.Table: Entry] = [:]
     /// The quoted schema names, keyed by database and schema OID.
     var schemas: [CommittedRows.Table: String] = [:]
-    var catalog = KeptCatalog()
+    var catalog = CatalogSnapshot()
     /// Messages for the queries that failed.
     var problems: [String] = []
 
-    static let unknown = "the names of tables"
+    static let problemPrefix = "the names of tables"
 
     /// The files of system catalogs that were rewritten after initdb.
-    var rewrittenCatalogue: Set<RelationFile> {
-        Set(files.filter { !$0.key.isOfInitdb && $0.value.isOfCatalogue && !$0.value.isTable }.keys)
+    var rewrittenCatalogFiles: Set<RelationFile> {
+        Set(files.filter { !$0.key.isInitialCatalog && $0.value.isSystemCatalog && !$0.value.isTable }.keys)
     }
 
     /// Queries a server for all names that `rows` refers to.
-    static func ask(
+    static func fetch(
         _ server: ConnectionString, for rows: CommittedRows, by deadline: Moment, time: any TimeSource
     ) async -> TableNames {
         var names = TableNames()
         names.catalog.forkXID = rows.forkXID
         do throws(SQLError) {
             let query = "SELECT oid::bigint AS number, datname AS name FROM pg_catalog.pg_database"
-            let found = try await SQLConnection.ask(server, query, by: deadline, time: time)
-            for row in found { names.databases[row.number("number")] = row["name"] }
-        } catch { names.problems.append("\(Self.unknown) are not known: \(error)") }
+            let found = try await SQLConnection.queryOnce(server, query, by: deadline, time: time)
+            for row in found { names.databases[row.oid("number")] = row["name"] }
+        } catch { names.problems.append("\(Self.problemPrefix) are not known: \(error)") }
         for (database, name) in names.databases.sorted(by: { $0.key < $1.key }) {
-            let question = Question(rows, database)
-            if question.isEmpty { continue }
-            var place = server
-            place["dbname"] = name
-            do throws(SQLError) { try await names.ask(place, question, database, by: deadline, time: time) } catch {
-                names.problems.append("\(Self.unknown) in \(name) are not known: \(error)")
+            let lookup = NameLookup(rows, database)
+            if lookup.isEmpty { continue }
+            var target = server
+            target["dbname"] = name
+            do throws(SQLError) { try await names.fetch(target, lookup, database, by: deadline, time: time) } catch {
+                names.problems.append("\(Self.problemPrefix) in \(name) are not known: \(error)")
             }
         }
         return names
     }
 
-    private struct Question {
+    private struct NameLookup {
         var files: [RelationFile]
         var tables: [UInt32]
         var schemas: [UInt32]
@@ -69,39 +69,39 @@ struct TableNames: Sendable, Hashable {
         init(_ rows: CommittedRows, _ database: UInt32) {
             files = Set(rows.rows.keys).union(rows.removedFiles).union(rows.otherFiles)
                 .filter { $0.database == database }.sorted()
-            let entries = rows.entries.filter { $0.database == database }
-            tables = Set(rows.truncated.filter { $0.database == database }.map(\.number)).union(entries.map(\.number))
+            let entries = rows.classRows.filter { $0.database == database }
+            tables = Set(rows.truncated.filter { $0.database == database }.map(\.number)).union(entries.map(\.oid))
                 .sorted()
             schemas = Set(entries.map(\.schema)).sorted()
         }
     }
 
-    private mutating func ask(
-        _ server: ConnectionString, _ question: Question, _ database: UInt32, by deadline: Moment, time: any TimeSource
+    private mutating func fetch(
+        _ server: ConnectionString, _ lookup: NameLookup, _ database: UInt32, by deadline: Moment, time: any TimeSource
     ) async throws(SQLError) {
         let connection = try await SQLConnection.open(server, by: deadline, time: time)
-        try await connection.execute(CatalogQuery.session, by: deadline)
+        try await connection.execute(CatalogQuery.sessionSetup, by: deadline)
         for row in try await connection.query(
-            Self.byFile,
-            [CatalogQuery.list(question.files.map(\.tablespace)), CatalogQuery.list(question.files.map(\.number))],
+            Self.byFileQuery,
+            [CatalogQuery.arrayLiteral(lookup.files.map(\.tablespace)), CatalogQuery.arrayLiteral(lookup.files.map(\.number))],
             by: deadline)
         {
-            let file = RelationFile(tablespace: row.number("space"), database: database, number: row.number("file"))
+            let file = RelationFile(tablespace: row.oid("space"), database: database, number: row.oid("file"))
             files[file] = Entry(row)
         }
-        for row in try await connection.query(Self.byNumber, [CatalogQuery.list(question.tables)], by: deadline) {
-            tables[.init(database: database, number: row.number("number"))] = Entry(row)
+        for row in try await connection.query(Self.byOIDQuery, [CatalogQuery.arrayLiteral(lookup.tables)], by: deadline) {
+            tables[.init(database: database, number: row.oid("number"))] = Entry(row)
         }
-        for row in try await connection.query(Self.schemas, [CatalogQuery.list(question.schemas)], by: deadline) {
-            schemas[.init(database: database, number: row.number("number"))] = row["name"]
+        for row in try await connection.query(Self.schemasQuery, [CatalogQuery.arrayLiteral(lookup.schemas)], by: deadline) {
+            schemas[.init(database: database, number: row.oid("number"))] = row["name"]
         }
         let name = databases[database] ?? ""
         if let definitions = try await CatalogQuery(connection: connection, deadline: deadline).database(
-            named: name, files: question.files, forkXID: catalog.forkXID)
+            named: name, files: lookup.files, forkXID: catalog.forkXID)
         {
             catalog.databases.append(definitions)
         } else {
-            problems.append("\(Self.unknown) in \(name) are not known: the catalog has unexpected contents")
+            problems.append("\(Self.problemPrefix) in \(name) are not known: the catalog has unexpected contents")
         }
         await connection.close()
     }
@@ -111,17 +111,17 @@ struct TableNames: Sendable, Hashable {
         pg_catalog.quote_ident(n.nspname) || '.' || pg_catalog.quote_ident(c.relname) AS name,
         c.oid < 16384 AS is_catalogue
         """
-    private static let byFile = """
+    private static let byFileQuery = """
         SELECT f.space::bigint AS space, f.number::bigint AS file, \(columns)
         FROM ROWS FROM (pg_catalog.unnest($1::oid[]), pg_catalog.unnest($2::oid[])) AS f(space, number)
         JOIN pg_catalog.pg_class c ON c.oid = pg_catalog.pg_filenode_relation(f.space, f.number)
         JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         """
-    private static let byNumber = """
+    private static let byOIDQuery = """
         SELECT \(columns) FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.oid = ANY ($1::oid[])
         """
-    private static let schemas = """
+    private static let schemasQuery = """
         SELECT oid::bigint AS number, pg_catalog.quote_ident(nspname) AS name FROM pg_catalog.pg_namespace
         WHERE oid = ANY ($1::oid[])
         """
@@ -130,12 +130,12 @@ struct TableNames: Sendable, Hashable {
 extension TableNames.Entry {
     fileprivate init(_ row: SQLRow) {
         name = row["name"] ?? ""
-        number = row.number("number")
+        oid = row.oid("number")
         kind = row["kind"] ?? ""
-        isOfCatalogue = row.bool("is_catalogue")
+        isSystemCatalog = row.bool("is_catalogue")
     }
 }
 
 extension SQLRow {
-    fileprivate func number(_ name: String) -> UInt32 { int(name).flatMap { UInt32(exactly: $0) } ?? 0 }
+    fileprivate func oid(_ name: String) -> UInt32 { int(name).flatMap { UInt32(exactly: $0) } ?? 0 }
 }

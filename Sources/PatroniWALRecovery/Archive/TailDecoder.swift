@@ -10,19 +10,19 @@ import SystemPackage
 enum TailDecoder {
     /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
     /// blocks.
-    static func decode(_ folder: FilePath, emit: @escaping (LossEvent) -> Void) {
-        do { try read(folder, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(folder)\": \(error)")) }
+    static func decode(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) {
+        do { try read(directory, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(directory)\": \(error)")) }
         emit(.end)
     }
 
-    private static func read(_ folder: FilePath, emit: @escaping (LossEvent) -> Void) throws {
-        guard let tail = KeptTails.readRecord(in: folder), let begin = tail.begin, let end = tail.end else {
-            return emit(.gap("could not read \"\(folder)/\(KeptTails.record)\""))
+    private static func read(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) throws {
+        guard let tail = LostWALRepository.readRecord(in: directory), let begin = tail.begin, let end = tail.end else {
+            return emit(.gap("could not read \"\(directory)/\(LostWALRepository.recordFile)\""))
         }
-        let wal = try WALFolder(folder, timelines: tail.timelines)
+        let wal = try WALDirectory(directory, timelines: tail.timelines)
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var decoder = ChangeDecoder(
-            try KeptTables(in: folder).catalog, reader.format, fork: tail.fork, storage: SpoolFile(in: folder),
+            try CatalogFiles(in: directory).catalog, reader.format, fork: tail.fork, storage: SpoolFile(in: directory),
             emit: emit)
         var (endsWithShutdown, isDamaged, count) = (false, false, 0)
         while reader.position < end {
@@ -30,7 +30,7 @@ enum TailDecoder {
             if count % 256 == 0 { emit(.progress) }
             if let record = reader.next() {
                 endsWithShutdown = record.isShutdownCheckpoint
-                try decoder.take(record)
+                try decoder.process(record)
                 continue
             }
             if !isDamaged {

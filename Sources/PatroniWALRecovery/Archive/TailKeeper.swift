@@ -12,37 +12,37 @@ import SystemPackage
 
 /// Preserves lost WAL on a best-effort basis. Failures are reported but never prevent the member from rejoining the
 /// cluster.
-package struct TailKeeper: Sendable {
+package struct DivergedWALPreserver: Sendable {
     let server: LocalServer
     let logger: Logger
     let time: any TimeSource
     /// The time limit for reading the WAL. Copying it has no limit.
-    var patience: Duration = .seconds(60)
+    var readTimeout: Duration = .seconds(60)
 
-    package init(server: LocalServer, logger: Logger, time: any TimeSource, patience: Duration = .seconds(60)) {
+    package init(server: LocalServer, logger: Logger, time: any TimeSource, timeout: Duration = .seconds(60)) {
         self.server = server
         self.logger = logger
         self.time = time
-        self.patience = patience
+        self.readTimeout = timeout
     }
 
-    private var kept: KeptTails {
-        KeptTails(data: server.files.data, wal: server.files.wal, directory: server.settings.lostWAL.directory)
+    private var repository: LostWALRepository {
+        LostWALRepository(data: server.files.data, wal: server.files.wal, directory: server.settings.lostWAL.directory)
     }
 
     /// Analyzes and preserves the WAL after `fork`. `names` is a connection to a server that has the cluster's
     /// catalogs. The local server must be stopped.
-    package func keep(_ fork: Fork, names: ConnectionString) async -> LostTail {
-        var tail = LostTail(member: server.name, at: time.wallTime, timeline: fork.timeline, fork: fork.position)
+    package func preserve(_ fork: Fork, names: ConnectionString) async -> LostTail {
+        var tail = LostTail(member: server.name, at: time.wallTime, timeline: fork.timeline, fork: fork.lsn)
         tail.systemIdentifier = fork.systemIdentifier
-        tail.timelines = fork.own
+        tail.timelines = fork.localTimelines
         tail.version = server.version / 10000
         tail.isReadToEnd = false
         let label = server.files.data.appending("backup_label.old")
         tail.isClone = await offPool { FileReading.exists(label) }
-        let found: Found
-        do throws(WALProblem) { found = try await read(fork) } catch {
-            tail.problems.append("the WAL behind \(fork.position) can't be read: \(error)")
+        let found: ScanResult
+        do throws(WALReadError) { found = try await scan(fork) } catch {
+            tail.problems.append("the WAL behind \(fork.lsn) can't be read: \(error)")
             return await write(tail, nil)
         }
         tail.end = found.rows.end
@@ -52,23 +52,23 @@ package struct TailKeeper: Sendable {
             tail.problems.append("transactions that began before \(found.begin) might have changed more rows")
         }
         var rows = found.rows
-        var tables: KeptTables?
-        if !rows.isNothing {
-            let known = await TableNames.ask(names, for: rows, by: time.now + .seconds(10), time: time)
+        var tables: CatalogFiles?
+        if !rows.isEmpty {
+            let known = await TableNames.fetch(names, for: rows, by: time.now + .seconds(10), time: time)
             tail.problems += known.problems
-            tail.isNamed = known.problems.isEmpty
+            tail.hasTableNames = known.problems.isEmpty
             // Rewritten system catalogs are indistinguishable from user tables until their names are resolved, so the
             // rows are counted again.
-            let catalogue = known.rewrittenCatalogue
-            if !catalogue.isEmpty, let better = try? await read(fork, catalogue: catalogue) { rows = better.rows }
+            let catalogFiles = known.rewrittenCatalogFiles
+            if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) { rows = better.rows }
             tail.loss = Loss(rows, known)
-            tables = KeptTables(known.catalog)
+            tables = CatalogFiles(known.catalog)
         } else if found.problems.isEmpty {
             tail.loss = Loss()
         }
         // If no transactions were found but the WAL was not read to its end, the loss is unknown and the WAL is
         // preserved.
-        return await write(tail, tail.loss?.isNothing == true ? nil : found, tables)
+        return await write(tail, tail.loss?.isEmpty == true ? nil : found, tables)
     }
 
     /// Records that nothing was lost, if the primary of timeline 1 was itself promoted to the next timeline.
@@ -85,72 +85,72 @@ package struct TailKeeper: Sendable {
     /// Resolves the table names that could not be fetched from the leader. `names` is a connection to the local server,
     /// which has the cluster's catalogs by this time. This also adds table definitions to WAL that an earlier release
     /// preserved.
-    func nameTables(_ names: ConnectionString) async {
-        let kept = kept
+    func resolvePendingNames(_ names: ConnectionString) async {
+        let kept = repository
         let pending = await offPool {
-            kept.all().filter { folder, tail in
-                guard tail.folder != nil, tail.loss != nil else { return false }
-                return !tail.isNamed || !FileReading.exists(folder.appending(KeptTables.catalogFile))
+            kept.all().filter { directory, tail in
+                guard tail.directory != nil, tail.loss != nil else { return false }
+                return !tail.hasTableNames || !FileReading.exists(directory.appending(CatalogFiles.catalogFile))
             }
         }
-        for (folder, tail) in pending {
-            let (patience, time) = (patience, time)
+        for (directory, tail) in pending {
+            let (timeout, time) = (readTimeout, time)
             let found = await offPool { () -> CommittedRows? in
-                guard let wal = try? WALFolder(folder, timelines: tail.timelines), let begin = tail.begin else {
+                guard let wal = try? WALDirectory(directory, timelines: tail.timelines), let begin = tail.begin else {
                     return nil
                 }
-                let reading = TailReading(wal: wal, fork: tail.fork, deadline: time.now + patience, time: time)
-                return try? reading.rows(from: begin).rows
+                let reading = DivergedWALScanner(wal: wal, fork: tail.fork, deadline: time.now + timeout, time: time)
+                return try? reading.countRows(from: begin).rows
             }
             guard let found else { continue }
-            let known = await TableNames.ask(names, for: found, by: time.now + .seconds(10), time: time)
+            let known = await TableNames.fetch(names, for: found, by: time.now + .seconds(10), time: time)
             guard known.problems.isEmpty else { continue }
-            let tables = KeptTables(known.catalog)
-            if tail.isNamed {
-                await offPool { () -> Void in try? tables.write(in: folder, keepsLegacy: true) }
+            let tables = CatalogFiles(known.catalog)
+            if tail.hasTableNames {
+                await offPool { () -> Void in try? tables.write(in: directory, keepsLegacy: true) }
                 continue
             }
             var tail = tail
-            tail.problems.removeAll { $0.hasPrefix(TableNames.unknown) }
-            (tail.loss, tail.isNamed) = (Loss(found, known), true)
+            tail.problems.removeAll { $0.hasPrefix(TableNames.problemPrefix) }
+            (tail.loss, tail.hasTableNames) = (Loss(found, known), true)
             let named = tail
-            await offPool { () -> Void in try? KeptTails.rewrite(named, tables, in: folder) }
+            await offPool { () -> Void in try? LostWALRepository.rewrite(named, tables, in: directory) }
         }
     }
 
-    private struct Found: Sendable {
-        var wal: WALFolder
+    private struct ScanResult: Sendable {
+        var wal: WALDirectory
         var begin: LSN
         var rows: CommittedRows
         var problems: [String]
     }
 
-    private func read(_ fork: Fork, catalogue: Set<RelationFile> = []) async throws(WALProblem) -> Found {
-        let (path, deadline, time, permission) = (server.files.wal, time.now + patience, time, Permission.current)
-        return try await offPool { () throws(WALProblem) -> Found in
-            let wal = try WALFolder(path, timelines: fork.own)
-            let reading = TailReading(
-                wal: wal, fork: fork.position, reached: fork.reached, deadline: deadline, time: time,
+    private func scan(_ fork: Fork, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
+        let (path, deadline, time, permission) = (server.files.wal, time.now + readTimeout, time, JobToken.current)
+        return try await offPool { () throws(WALReadError) -> ScanResult in
+            let wal = try WALDirectory(path, timelines: fork.localTimelines)
+            let reading = DivergedWALScanner(
+                wal: wal, fork: fork.lsn, minimumEnd: fork.minimumEnd, deadline: deadline, time: time,
                 permission: permission)
             guard reading.mayHaveTransactions() else {
                 var nothing = CommittedRows()
-                nothing.end = fork.position
-                return Found(wal: wal, begin: fork.position, rows: nothing, problems: [])
+                nothing.end = fork.lsn
+                return ScanResult(wal: wal, begin: fork.lsn, rows: nothing, problems: [])
             }
-            let begin = reading.beginning()
-            let (rows, problems) = try reading.rows(from: begin, catalogue: catalogue)
-            return Found(wal: wal, begin: begin, rows: rows, problems: problems)
+            let begin = reading.findScanStart()
+            let (rows, problems) = try reading.countRows(from: begin, catalogFiles: catalogFiles)
+            return ScanResult(wal: wal, begin: begin, rows: rows, problems: problems)
         }
     }
 
     // MARK: Storage
 
     /// Stores the tail. `found` is nil if there is no WAL worth preserving.
-    private func write(_ tail: LostTail, _ found: Found?, _ tables: KeptTables? = nil) async -> LostTail {
-        let (kept, settings, time, logger) = (kept, server.settings.lostWAL, time, logger)
-        let permission = Permission.current
+    private func write(_ tail: LostTail, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async -> LostTail {
+        let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
+        let permission = JobToken.current
         return await offPool { () -> LostTail in
-            if let known = kept.all().first(where: { $0.tail.isSame(as: tail) })?.tail, known.tells(asMuchAs: tail) {
+            if let known = kept.all().first(where: { $0.tail.isSame(as: tail) })?.tail, known.isAtLeastAsComplete(as: tail) {
                 return known
             }
             var tail = tail
@@ -158,7 +158,7 @@ package struct TailKeeper: Sendable {
                 let place = try kept.prepare()
                 var files = found.map { Self.files($0, until: tail.end ?? .zero) } ?? []
                 let size = files.reduce(0) { $0 + $1.count }
-                if let problem = Self.obstacle(to: size, in: place, settings.size) {
+                if let problem = Self.spaceProblem(for: size, in: place, settings.size) {
                     tail.problems.append("its WAL was not kept: \(problem)")
                     files = []
                 }
@@ -176,7 +176,7 @@ package struct TailKeeper: Sendable {
             } catch {
                 tail.problems.append(
                     "nothing of it could be written down: \(error) (postgresql.lost_wal.directory names another place)")
-                tail.isWritten = false
+                tail.isPersisted = false
                 return tail
             }
         }
@@ -184,7 +184,7 @@ package struct TailKeeper: Sendable {
 
     /// Returns the segment files to copy and their lengths. The last segment is copied only up to the last written
     /// page.
-    private static func files(_ found: Found, until end: LSN) -> [(name: String, count: Int)] {
+    private static func files(_ found: ScanResult, until end: LSN) -> [(name: String, count: Int)] {
         let wal = found.wal
         let (first, last) = (wal.segment(of: found.begin), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
         guard first <= last else { return [] }
@@ -197,7 +197,7 @@ package struct TailKeeper: Sendable {
     }
 
     /// Returns the reason why another `size` bytes cannot be stored. 5% of the volume is left free for PostgreSQL.
-    private static func obstacle(to size: Int, in place: FilePath, _ limit: Int) -> String? {
+    private static func spaceProblem(for size: Int, in place: FilePath, _ limit: Int) -> String? {
         if size == 0 { return nil }
         if size > limit { return "it has \(size) bytes, and postgresql.lost_wal.size is \(limit)" }
         guard let space = try? FileSystemSpace.at(place) else { return nil }
@@ -208,11 +208,11 @@ package struct TailKeeper: Sendable {
 extension LostTail {
     /// Returns whether this record has at least as much information as `other`, which is a later scan of the same WAL
     /// tail.
-    fileprivate func tells(asMuchAs other: LostTail) -> Bool {
+    fileprivate func isAtLeastAsComplete(as other: LostTail) -> Bool {
         guard loss != nil else { return other.loss == nil }
         if other.loss == nil { return true }
         if isReadToEnd != true, other.isReadToEnd == true { return false }
         return (end ?? .zero) >= (other.end ?? .zero)
-            && (folder != nil || loss?.isNothing == true || other.loss?.isNothing == false)
+            && (directory != nil || loss?.isEmpty == true || other.loss?.isEmpty == false)
     }
 }

@@ -6,43 +6,43 @@ import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
 
-struct TailReading: Sendable {
-    let wal: WALFolder
+struct DivergedWALScanner: Sendable {
+    let wal: WALDirectory
     let fork: LSN
     /// A lower bound for the end of the server's WAL.
-    var reached = LSN.zero
+    var minimumEnd = LSN.zero
     /// The deadline for counting rows. If it passes, the result reports what was omitted.
     let deadline: Moment
     let time: any TimeSource
     /// The job's token, which is polled so that a cancelled job stops promptly.
-    var permission = Permission()
+    var permission = JobToken()
 
-    private var isOver: Bool { permission.isCalledOff || time.now >= deadline }
+    private var shouldStop: Bool { permission.isCancelled || time.now >= deadline }
 
     /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
     /// incomplete.
-    private func knownEnd() -> LSN { max(fork, reached, wal.endOfLastRecord(from: fork) ?? fork) }
+    private func knownEnd() -> LSN { max(fork, minimumEnd, wal.endOfLastRecord(from: fork) ?? fork) }
 
     /// Returns false only if the WAL was read to its known end and no transaction was committed or prepared after the
     /// fork. This is much faster than counting rows.
     func mayHaveTransactions() -> Bool {
         var reader = WALReader(wal.header, wal, from: fork)
         while let record = reader.next() {
-            if record.keepsTransaction(reader.format) || isOver { return true }
+            if record.commitsOrPrepares(reader.format) || shouldStop { return true }
         }
         return reader.position < knownEnd()
     }
 
     /// Returns an LSN early enough to cover the transactions that were open at the fork, at most `limit` segments
     /// before it.
-    func beginning(limit: Int = 64) -> LSN {
+    func findScanStart(limit: Int = 64) -> LSN {
         var segment = wal.segment(of: fork)
         var oldest: UInt32?
         // Under heavy write load, running-transactions records are far apart. The time limit keeps the search from
         // delaying the rejoin.
         let end = time.now + .seconds(15)
         for _ in 0..<limit where time.now < end {
-            let (first, last) = running(in: segment)
+            let (first, last) = runningTransactions(in: segment)
             oldest = oldest ?? last?.oldest
             if let first, let oldest, !RunningTransactions.isBefore(oldest, first.next) { break }
             guard segment > 0, wal.file(of: segment - 1) != nil else { break }
@@ -52,11 +52,11 @@ struct TailReading: Sendable {
     }
 
     /// Returns the first and last running-transactions records in a segment that precede the fork.
-    private func running(in segment: UInt64) -> (first: RunningTransactions?, last: RunningTransactions?) {
+    private func runningTransactions(in segment: UInt64) -> (first: RunningTransactions?, last: RunningTransactions?) {
         guard var reader = WALReader(wal.header, wal, firstAfter: wal.start(of: segment)) else { return (nil, nil) }
         let end = min(fork, wal.start(of: segment + 1))
         var (first, last): (RunningTransactions?, RunningTransactions?)
-        while reader.position < end, !isOver, let record = reader.next() {
+        while reader.position < end, !shouldStop, let record = reader.next() {
             guard let found = RunningTransactions(record, reader.format) else { continue }
             first = first ?? found
             last = found
@@ -69,21 +69,21 @@ struct TailReading: Sendable {
     ///
     /// The set of relation files lists the system catalogs that were rewritten after initdb. The result contains the
     /// counts and the reasons why they might be too low.
-    func rows(
-        from begin: LSN, catalogue: Set<RelationFile> = []
-    ) throws(WALProblem) -> (rows: CommittedRows, problems: [String]) {
+    func countRows(
+        from begin: LSN, catalogFiles: Set<RelationFile> = []
+    ) throws(WALReadError) -> (rows: CommittedRows, problems: [String]) {
         guard wal.file(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
-        var counter = CommitCounter(reader.format, from: fork, catalogue: catalogue)
+        var counter = CommitCounter(reader.format, from: fork, catalogFiles: catalogFiles)
         var problems: [String] = []
         let end = knownEnd()
         while reader.position < end {
-            if isOver {
+            if shouldStop {
                 problems.append("timed out reading the WAL at \(reader.position); it ends at \(end)")
                 break
             }
             if let record = reader.next() {
-                counter.take(record)
+                counter.process(record)
                 continue
             }
             let gap = reader.position

@@ -57,7 +57,7 @@ extension IntegrationTests {
                     whileLeading.contains("Writes work. \(leader.name) leads.")
                         || whileLeading.contains("\(leader.name) still takes writes."), "\(whileLeading)")
 
-                let names = cluster.members.map(\.name).sorted().listed("and")
+                let names = cluster.members.map(\.name).sorted().joinedAsList("and")
                 let truth = "The store does not answer, so writes don't work. Reads work on \(names)."
                 try await eventually("top says that writes don't work", within: .seconds(90)) {
                     try await replica.control("top").output.contains(truth) ? true : nil

@@ -9,7 +9,7 @@ struct HangingDisk: Sendable {
     private let root: String
     var folder: String { "\(root)/disk" }
 
-    static let isPossible = getuid() == 0 && Machine.findProgram("fsfreeze") != nil
+    static let isPossible = getuid() == 0 && SystemInfo.findExecutable("fsfreeze") != nil
 
     static func make(owner: String) async throws -> HangingDisk {
         let disk = HangingDisk(root: try await Shell.check("mktemp -d /tmp/patroni-disk.XXXXXX"))

@@ -13,24 +13,24 @@ import Testing
 @testable import PatroniLoop
 
 /// Members that respond to every heartbeat with a promise until they are disconnected, and respond to nothing else.
-private final class PromisingPeers: Peers {
+private final class PromisingPeers: PeerClient {
     private let isConnected = Mutex(true)
 
     func disconnect() { isConnected.withLock { $0 = false } }
 
-    func heartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
-        -> HeartbeatAnswer?
+    func sendHeartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
+        -> HeartbeatResponse?
     {
-        isConnected.withLock { $0 } ? .promised(Heartbeat.promise) : nil
+        isConnected.withLock { $0 } ? .promised(Heartbeat.promiseDuration) : nil
     }
 
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
-    func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] { [] }
-    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] { [] }
+    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
-    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
-    func failsafe(_ notice: FailsafeNotice, to members: [MemberName: String], by deadline: Moment) async
+    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    func requestFailsafeConsent(_ notice: FailsafeRequest, to members: [MemberName: String], by deadline: Moment) async
         -> [FailsafeReply]
     { [] }
 }
@@ -74,7 +74,7 @@ private final class PromisingPeers: Peers {
         #expect(loop.state.lease.isValid)
         var cluster = try #require(loop.state.cluster.current)
         var standby = Member(name: "beta")
-        standby.sealing = SealingNotice(missed: nil, sealed: nil)
+        standby.sealing = SealingStatus(unreachableLeader: nil, sealedVersion: nil)
         cluster.members = [loop.status.publisher.member, standby]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         let sync = SyncState(leader: "alpha", standbys: ["beta"])

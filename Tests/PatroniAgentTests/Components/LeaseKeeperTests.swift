@@ -44,7 +44,7 @@ import Testing
         await keeper.request(.acquire)
         node.store.line = .slow(.seconds(2))
         let renewal = Task { await keeper.request(.renew(reportingLSN: false)).claim }
-        try await rig.eventually("the renewal is in flight") { loop.state.lease.current.isAsking }
+        try await rig.eventually("the renewal is in flight") { loop.state.lease.current.hasPendingRequest }
         keeper.abandon()
         #expect(await renewal.value == .none)
         #expect(loop.state.lease.expiry == nil)
@@ -73,12 +73,12 @@ import Testing
         await loop.leadership.leaseKeeper.request(.acquire)
         let expiry = try #require(loop.state.lease.expiry)
         try await rig.eventually("the lease is saved") {
-            await node.ports.host.keptLease(of: "alpha", in: FilePath(rig.data("alpha")))?.until == expiry
+            await node.ports.host.loadLease(of: "alpha", in: FilePath(rig.data("alpha")))?.until == expiry
         }
         var previous = loop.state.config.settings
         previous.ttl += .seconds(10)
         await loop.leadership.leaseKeeper.applySettings(replacing: previous)
-        #expect(await node.ports.host.keptLease(of: "alpha", in: FilePath(rig.data("alpha"))) == nil)
+        #expect(await node.ports.host.loadLease(of: "alpha", in: FilePath(rig.data("alpha"))) == nil)
         await node.store.close()
     }
 

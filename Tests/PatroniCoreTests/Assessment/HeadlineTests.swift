@@ -20,21 +20,21 @@ import Testing
     }
 
     @Test func `writes are said to work only after one got through`() {
-        let scenes = Scene.all.flatMap(\.scenes).filter { Assessment($0.facts).headline.says.contains("Writes work") }
+        let scenes = Scene.all.flatMap(\.scenes).filter { Assessment($0.facts).headline.message.contains("Writes work") }
         #expect(!scenes.isEmpty)
         for scene in scenes {
-            #expect(scene.facts.answers.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")
+            #expect(scene.facts.responses.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")
         }
     }
 
     @Test func `waiting is the advice only while a member can take over`() {
         let scenes = Scene.all.flatMap(\.scenes).filter { scene in
-            let advice = Assessment(scene.facts).headline.todo
+            let advice = Assessment(scene.facts).headline.advice
             return advice.hasPrefix("Wait") && advice.contains("takes over")
         }
         #expect(!scenes.isEmpty)
         for scene in scenes {
-            #expect(Assessment(scene.facts).members.contains { !$0.leads && !$0.isSilent }, "\(scene.name)")
+            #expect(Assessment(scene.facts).members.contains { !$0.isLeader && !$0.isUnreachable }, "\(scene.name)")
         }
     }
 
@@ -43,15 +43,15 @@ import Testing
         var facts = Scene.healthy
         facts.state("pg3", state)
         facts.fail("pg3", "restarting after failure", "requested timeline 2 is not a child of this server's history")
-        facts.why("pg3", "trouble", .string(Reason.needsCopy("pg_rewind: could not read WAL record").text("pg3")))
-        #expect(Assessment(facts).headline.todo.contains("(patronictl reinit shop pg3)"))
+        facts.why("pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").text("pg3")))
+        #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
     }
 
     @Test func `a write report survives its way through JSON`() throws {
         for outcome: WriteReport.Outcome in [
-            .written, .unconfirmed, .readOnly("x"), .refused("y"), .unasked("z"), .silent(""),
+            .written, .unconfirmed, .readOnly("x"), .refused("y"), .loginRefused("z"), .timedOut(""),
         ] {
-            let report = WriteReport(outcome, at: Scene.noon, names: "ANY 1 (pg2)", commitLevel: "on")
+            let report = WriteReport(outcome, at: Scene.noon, standbyNames: "ANY 1 (pg2)", commitLevel: "on")
             #expect(WriteReport(json: .object(report.json)) == report)
         }
         #expect(WriteReport(json: ["state": "running", "role": "primary"]) == nil, "Patroni's answer to unknown paths")
@@ -71,9 +71,9 @@ import Testing
             text += "\n## \(title)\n\n| situation | | headline | what to do |\n|---|---|---|---|\n"
             for scene in scenes {
                 let headline = Assessment(scene.facts).headline
-                let todo = headline.todo + (headline.waitsForLease ? ", in 21 s at the latest." : "")
+                let todo = headline.advice + (headline.waitsForLease ? ", in 21 s at the latest." : "")
                 let cells = [
-                    scene.name, headline.level.rawValue, headline.says,
+                    scene.name, headline.level.rawValue, headline.message,
                     ([todo] + headline.items).joined(separator: "<br>· "),
                 ]
                 text += "| " + cells.joined(separator: " | ") + " |\n"

@@ -16,12 +16,12 @@ extension Scene {
         Scene("all is well") { _ in },
         Scene("a single server") { now in
             now.cluster.members.removeAll { $0.name != "pg1" }
-            now.answers = now.answers.filter { $0.key == "pg1" }
+            now.responses = now.responses.filter { $0.key == "pg1" }
         },
         Scene("changed settings wait for a restart") { now in now.change("pg2") { $0.pendingRestart = true } },
         Scene("the leader runs Patroni, which can't be asked to write") { now in
-            now.answers["pg1"]?.writes = nil
-            now.answers["pg1"]?.why = nil
+            now.responses["pg1"]?.writes = nil
+            now.responses["pg1"]?.why = nil
         },
         Scene("synchronous_mode: on, one synchronous standby") { now in now.synchronous(.on, "pg2") },
         Scene("synchronous_mode: quorum") { now in now.synchronous(.quorum, "pg2", "pg3") },
@@ -41,7 +41,7 @@ extension Scene {
         },
         Scene("strict mode, and the leader can't be asked to write") { now in
             now.synchronous(.quorum, strict: true)
-            now.answers["pg1"]?.writes = nil
+            now.responses["pg1"]?.writes = nil
         },
         Scene("remote_apply, and replay is paused on both standbys") { now in
             now.synchronous(.on, "pg2", "pg3", strict: true)
@@ -57,11 +57,11 @@ extension Scene {
             now.writes(.unconfirmed, names: "pg2")
         },
         Scene("default_transaction_read_only is on") { now in now.writes(.readOnly("default_transaction_read_only")) },
-        Scene("the postmaster is frozen: sessions go on, new ones get no answer") { now in now.writes(.silent("")) },
-        Scene("the primary's disk hangs") { now in now.writes(.silent("nothing that it writes reaches the disk")) },
+        Scene("the postmaster is frozen: sessions go on, new ones get no answer") { now in now.writes(.timedOut("")) },
+        Scene("the primary's disk hangs") { now in now.writes(.timedOut("nothing that it writes reaches the disk")) },
         Scene("clients have taken all connections") { now in
             now.writes(.refused("all connections are taken (max_connections is 100)"))
-            now.answers["pg1"]?.writes?.refusalCause = .connectionLimit
+            now.responses["pg1"]?.writes?.refusalCause = .connectionLimit
         },
         Scene("clients have taken those of superusers as well") { now in
             now.writes(
@@ -79,9 +79,9 @@ extension Scene {
         Scene("the server's files in /dev/shm were removed") { now in
             now.writes(.refused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
         },
-        Scene("the agent's database does not exist") { now in now.writes(.unasked("database \"ops\" does not exist")) },
+        Scene("the agent's database does not exist") { now in now.writes(.loginRefused("database \"ops\" does not exist")) },
         Scene("PostgreSQL refuses the agent's own login") { now in
-            now.writes(.unasked("password authentication failed for user \"postgres\""))
+            now.writes(.loginRefused("password authentication failed for user \"postgres\""))
         },
     ]
 
@@ -122,7 +122,7 @@ extension Scene {
         },
         Scene("the new leader has the key and is being promoted") { now in now.set("pg1", "role", "replica") },
         Scene("the leader is restarted") { now in now.state("pg1", .restarting) },
-        Scene("the page was opened a moment ago") { now in now.answers["pg1"] = nil },
+        Scene("the page was opened a moment ago") { now in now.responses["pg1"] = nil },
         Scene("the leader is stopped, and long ago a task failed there") { now in
             now.state("pg1", .stopping)
             now.why("pg1", "last_failure", ["task": "rewind", "why": "pg_rewind found no common checkpoint"])
@@ -208,7 +208,7 @@ extension Scene {
     private static let withoutStore = [
         Scene("the store is gone; failsafe mode keeps the primary") { now in
             now.loseStore(60)
-            for name in now.answers.keys { now.set(name, "failsafe_mode_is_active", true) }
+            for name in now.responses.keys { now.set(name, "failsafe_mode_is_active", true) }
         },
         Scene("the store is gone; the lease still runs") { now in now.loseStore(21) },
         Scene("the store is gone for longer than the lease") { now in
@@ -228,45 +228,45 @@ extension Scene {
         },
         Scene("the store is gone, and the leader lets no new client in") { now in
             now.loseStore(21)
-            now.writes(.silent(""))
+            now.writes(.timedOut(""))
         },
-        Scene("only the observer can't reach the store") { now in now.storeTrouble = "etcd: connection refused" },
+        Scene("only the observer can't reach the store") { now in now.dcsError = "etcd: connection refused" },
         Scene("only the leader can't reach the store") { now in now.loseStore(21, sinceFor: "pg1") },
         Scene("only a replica can't reach the store") { now in now.loseStore(40, sinceFor: "pg3") },
         Scene("no agent answers") { now in now.silence("pg1", "pg2", "pg3") },
         Scene("neither the store nor an agent answers") { now in
-            now.storeTrouble = "etcd: connection refused"
+            now.dcsError = "etcd: connection refused"
             now.silence("pg1", "pg2", "pg3")
         },
         Scene("the same, and the observer knows only the member on its machine") { now in
-            now.storeTrouble = "etcd: connection refused"
+            now.dcsError = "etcd: connection refused"
             now.cluster.members.removeAll { $0.name != "pg2" }
-            now.answers = [:]
+            now.responses = [:]
             now.silence("pg2")
         },
         Scene("the store has answered nothing yet") { now in
             now = ClusterFacts(
                 scope: "shop", cluster: Cluster(), settings: ClusterSettings(), at: now.at,
-                storeTrouble: "etcd: connection refused")
+                dcsError: "etcd: connection refused")
         },
         Scene("the store knows no such cluster") { now in
             now = ClusterFacts(scope: "shop", cluster: Cluster(), settings: ClusterSettings(), at: now.at)
         },
         Scene("the store has come back, and a member's key is missing still") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }
-            now.gone["pg3"] = now.at + .seconds(-5)
+            now.absentSince["pg3"] = now.at + .seconds(-5)
         },
     ]
 
     private static let replicas = [
         Scene("a replica's machine has died") { now in now.silence("pg3") },
         Scene("a replica's agent has died, its PostgreSQL streams") { now in
-            now.answers["pg3"] = MemberAnswer(status: .silent("connection refused"))
+            now.responses["pg3"] = MemberResponse(status: .unreachable("connection refused"))
         },
         Scene("a replica has been gone for some minutes") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }
-            now.answers["pg3"] = nil
-            now.gone["pg3"] = now.at + .seconds(-300)
+            now.responses["pg3"] = nil
+            now.absentSince["pg3"] = now.at + .seconds(-300)
             now.streams("pg2")
         },
         Scene("a member went away before the observer looked") { now in
@@ -275,7 +275,7 @@ extension Scene {
         },
         Scene("a member's key is missing since before the observer looked, and it streams") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }
-            now.answers["pg3"] = nil
+            now.responses["pg3"] = nil
             now.cluster.status.retainedSlots = ["pg1", "pg2", "pg3"]
         },
         Scene("both replicas have died") { now in now.silence("pg2", "pg3") },
@@ -316,16 +316,16 @@ extension Scene {
                 "pg3", "trouble",
                 .string(
                     "no action. I am (pg3), a secondary, and following a leader (pg1), but nothing is streamed: "
-                        + StreamObstacle.logRemoved(
+                        + StreamObstacle.walRemoved(
                             "requested WAL segment 000000030000000000000003 has already been removed"
                         ).description))
-            now.answers["pg1"]?.writes?.dataSize = ByteCount(38_654_705_664)
+            now.responses["pg1"]?.writes?.dataSize = ByteCount(38_654_705_664)
         },
         Scene("a former leader's history went another way, and pg_rewind can't help") { now in
             now.state("pg3", .stopped)
             now.why(
                 "pg3", "trouble",
-                .string(Reason.needsCopy("pg_rewind needs data checksums or wal_log_hints").text("pg3")))
+                .string(Reason.needsReinit("pg_rewind needs data checksums or wal_log_hints").text("pg3")))
         },
         Scene("the former leader is not started again yet after a switchover") { now in now.state("pg3", .stopped) },
         Scene("a replica reads from the archive") { now in

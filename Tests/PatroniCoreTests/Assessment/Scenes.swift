@@ -39,29 +39,29 @@ struct Scene: Sendable {
         cluster.status.position = LSN(67_109_184)
         var facts = ClusterFacts(scope: "shop", cluster: cluster, settings: ClusterSettings(), at: noon)
         for member in cluster.members {
-            facts.answers[member.name] = answer(member.name == "pg1" ? "primary" : "replica")
+            facts.responses[member.name] = answer(member.name == "pg1" ? "primary" : "replica")
         }
-        facts.answers["pg1"]?.writes = WriteReport(.written, at: noon, commitLevel: "on")
+        facts.responses["pg1"]?.writes = WriteReport(.written, at: noon, commitLevel: "on")
         facts.streams("pg2", "pg3")
-        facts.lease = LeaseView(holder: "pg1", ends: noon + .seconds(21), ttl: .seconds(30))
+        facts.lease = LeaseView(holder: "pg1", expiresAt: noon + .seconds(21), ttl: .seconds(30))
         return facts
     }()
 
-    static func answer(_ role: String, state: String = "running") -> MemberAnswer {
+    static func answer(_ role: String, state: String = "running") -> MemberResponse {
         var page: JSONObject = [
             "state": .string(state), "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970 - 2),
         ]
         if role != "primary" { page["replication_state"] = "streaming" }
-        return MemberAnswer(status: .page(.object(page)), why: ["recent": []])
+        return MemberResponse(status: .page(.object(page)), why: ["recent": []])
     }
 }
 
 extension ClusterFacts {
     /// Changes the member's key and what its agent answers alike.
     mutating func set(_ name: MemberName, _ key: String, _ value: JSON) {
-        guard case .page(let page)? = answers[name]?.status, var object = page.object else { return }
+        guard case .page(let page)? = responses[name]?.status, var object = page.object else { return }
         object[key] = value
-        answers[name]?.status = .page(.object(object))
+        responses[name]?.status = .page(.object(object))
     }
 
     mutating func change(_ name: MemberName, _ change: (inout Member) -> Void) {
@@ -76,9 +76,9 @@ extension ClusterFacts {
     }
 
     mutating func silence(_ names: MemberName...) {
-        for name in names { answers[name] = MemberAnswer(status: .silent("connection refused")) }
-        for name in names where answers["pg1"]?.page != nil {
-            streams(["pg2", "pg3"].filter { $0 != name.text && answers[MemberName($0)]?.page != nil })
+        for name in names { responses[name] = MemberResponse(status: .unreachable("connection refused")) }
+        for name in names where responses["pg1"]?.page != nil {
+            streams(["pg2", "pg3"].filter { $0 != name.text && responses[MemberName($0)]?.page != nil })
         }
     }
 
@@ -93,10 +93,10 @@ extension ClusterFacts {
 
     /// The store stopped answering so many seconds ago.
     mutating func loseStore(_ seconds: Int64, sinceFor names: MemberName...) {
-        for name in names.isEmpty ? Array(answers.keys) : names {
+        for name in names.isEmpty ? Array(responses.keys) : names {
             set(name, "dcs_last_seen", .int(at.secondsSince1970 - seconds))
         }
-        if names.isEmpty { storeTrouble = "etcd: connection refused" }
+        if names.isEmpty { dcsError = "etcd: connection refused" }
     }
 
     mutating func loseLeader() {
@@ -113,13 +113,13 @@ extension ClusterFacts {
     }
 
     mutating func writes(_ outcome: WriteReport.Outcome, names: String = "", level: String = "on") {
-        answers["pg1"]?.writes = WriteReport(outcome, at: at, names: names, commitLevel: level)
+        responses["pg1"]?.writes = WriteReport(outcome, at: at, standbyNames: names, commitLevel: level)
     }
 
     mutating func why(_ name: MemberName, _ key: String, _ value: JSON) {
-        var page = answers[name]?.why?.object ?? ["recent": []]
+        var page = responses[name]?.why?.object ?? ["recent": []]
         page[key] = value
-        answers[name]?.why = .object(page)
+        responses[name]?.why = .object(page)
     }
 
     /// The member's last task failed three seconds ago.

@@ -18,8 +18,8 @@ import Testing
 
     static let troubles: [(Reason, String?, Bool)] = [
         (.notStreaming(leader: "pg1", .refused("no route")), "no route", false),
-        (.standbyLeadingNotStreaming(.logRemoved("gone")), "gone; only a new copy helps (patronictl reinit)", true),
-        (.needsCopy("diverged"), nil, true),
+        (.standbyLeadingNotStreaming(.walRemoved("gone")), "gone; only a new copy helps (patronictl reinit)", true),
+        (.needsReinit("diverged"), nil, true),
         (.startFailed("no space"), nil, false),
     ]
 
@@ -39,10 +39,10 @@ import Testing
         facts.state("pg3", .stopped)
         facts.why("pg3", "trouble", "reworded")
         facts.why("pg3", "trouble_details", ["needs_reinit": true])
-        #expect(Assessment(facts).headline.todo.contains("(patronictl reinit shop pg3)"))
+        #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
         facts.why("pg3", "trouble", "a quotation of (patronictl reinit)")
         facts.why("pg3", "trouble_details", ["needs_reinit": false])
-        #expect(!Assessment(facts).headline.todo.contains("(patronictl reinit shop pg3)"))
+        #expect(!Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
     }
 
     @Test(arguments: [
@@ -69,18 +69,18 @@ import Testing
 
     @Test func `the steps of a story`() {
         var requested = Observation.standby
-        if case .cluster(var cluster) = requested.store {
+        if case .cluster(var cluster) = requested.dcs {
             cluster.failover = FailoverRequest(leader: "alpha", candidate: "beta")
-            requested.store = .cluster(cluster)
+            requested.dcs = .cluster(cluster)
         }
         let lines =
             FlightEntry(at: .noon, member: "beta", event: .requested(.promote)).lines(after: nil)
-            + [requested, .standby.unlocked].flatMap { TurnRecord.of($0).lines(after: nil) }
+            + [requested, .standby.unlocked].flatMap { CycleRecord.of($0).lines(after: nil) }
         #expect(lines.count { $0.kind == .operatorRequest } == 2)
         #expect(lines.flatMap(\.unreachable) == ["alpha"])
         for line in lines {
             for changes: [String: JSON?] in [["kind": .none, "unreachable": .none], ["text": "reworded"]] {
-                let read = Story.Line(json: changing(line.json, changes))
+                let read = TransitionReport.Line(json: changing(line.json, changes))
                 #expect(read?.kind == line.kind && read?.unreachable == line.unreachable, "\(line.text)")
             }
         }

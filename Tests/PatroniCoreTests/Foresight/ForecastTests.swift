@@ -15,9 +15,9 @@ import Testing
     // MARK: the leader dies
 
     @Test func `the leader dies: any standby that streams, after the lease`() throws {
-        let forecast = LiveCluster.healthy.forecast(.dies("alpha"))
+        let forecast = LiveCluster.healthy.forecast(.failure("alpha"))
         #expect(forecast.leaders == ["beta", "gamma"])
-        #expect(forecast.others.isEmpty)
+        #expect(forecast.ineligibleMembers.isEmpty)
         #expect(forecast.loss == .unsent(now: .zero, limit: ByteCount(1_048_576)))
         let span = try #require(pause(forecast))
         // The key was renewed up to loop_wait ago.
@@ -28,30 +28,30 @@ import Testing
     @Test(arguments: [1, 2, 5, 10])
     func `whose turn comes first by chance is no matter`(_ loopWait: Int) {
         let live = LiveCluster.healthy.settings { ($0.ttl, $0.loopWait) = (.seconds(20), .seconds(loopWait)) }
-        #expect(live.forecast(.dies("alpha")).leaders == ["beta", "gamma"])
+        #expect(live.forecast(.failure("alpha")).leaders == ["beta", "gamma"])
     }
 
     @Test func `who can't lead is named with the reason`() {
         let live = LiveCluster.healthy.tagged("beta", "nofailover")
-        #expect(live.forecast(.dies("alpha")).leaders == ["gamma"])
-        #expect(live.forecast(.dies("alpha")).others == [.init("beta", .notAllowed)])
+        #expect(live.forecast(.failure("alpha")).leaders == ["gamma"])
+        #expect(live.forecast(.failure("alpha")).ineligibleMembers == [.init("beta", .notAllowed)])
         let behind = LiveCluster.healthy.with { live in
             live.cluster.status.position = LSN(90_000_000)
             live.reports["alpha"] = MemberReport(server: .primary(LSN(90_000_000)))
             live.reports["gamma"] = MemberReport(server: .standby(LSN(90_000_000), isStreaming: true))
-        }.forecast(.dies("alpha"))
+        }.forecast(.failure("alpha"))
         #expect(behind.leaders == ["gamma"])
-        #expect(behind.others == [.init("beta", .tooFarBehind(ByteCount(89_999_900)))])
+        #expect(behind.ineligibleMembers == [.init("beta", .tooFarBehind(ByteCount(89_999_900)))])
     }
 
     @Test func `the operator's priority decides between equals, and more log before that`() {
-        let forecast = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).forecast(.dies("alpha"))
+        let forecast = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).forecast(.failure("alpha"))
         #expect(forecast.leaders == ["gamma"])
         #expect(forecast.leadersIfAhead == ["beta"])
         let preferred = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).with { live in
             live.reports["beta"] = MemberReport(server: .standby(LSN(100), isStreaming: false))
-        }.forecast(.dies("alpha"))
-        #expect(preferred.others == [.init("beta", .lowerPriority(than: "gamma", theirs: 5, ours: 1))])
+        }.forecast(.failure("alpha"))
+        #expect(preferred.ineligibleMembers == [.init("beta", .lowerPriority(than: "gamma", theirs: 5, ours: 1))])
     }
 
     @Test func `nobody is left, or nobody may`() {
@@ -59,17 +59,17 @@ import Testing
             live.cluster.members.removeAll { $0.name != "alpha" }
             live.reports = ["alpha": live.reports["alpha"]].compactMapValues { $0 }
         }
-        #expect(alone.forecast(.dies("alpha")).leaders.isEmpty)
-        #expect(alone.forecast(.dies("alpha")).longestPause == nil)
-        let paused = LiveCluster.healthy.settings { $0.isPaused = true }.forecast(.dies("alpha"))
+        #expect(alone.forecast(.failure("alpha")).leaders.isEmpty)
+        #expect(alone.forecast(.failure("alpha")).maximumDowntime == nil)
+        let paused = LiveCluster.healthy.settings { $0.isPaused = true }.forecast(.failure("alpha"))
         #expect(paused.leaders.isEmpty)
-        #expect(paused.others.map(\.obstacle) == [.paused, .paused])
+        #expect(paused.ineligibleMembers.map(\.obstacle) == [.paused, .paused])
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum])
     func `synchronous standbys take over within seconds, and nothing is lost`(_ mode: SynchronousMode) throws {
         let standbys: [MemberName] = mode == .on ? ["beta"] : ["beta", "gamma"]
-        let forecast = LiveCluster.synchronous(mode, standbys).forecast(.dies("alpha"))
+        let forecast = LiveCluster.synchronous(mode, standbys).forecast(.failure("alpha"))
         // Of equals the first by name.
         #expect(forecast.leaders == ["beta"])
         #expect(forecast.leadersIfAhead == (mode == .on ? [] : ["gamma"]))
@@ -77,19 +77,19 @@ import Testing
         let span = try #require(pause(forecast))
         // With quorum commit the first commit waits for the other standby, which has to find its new leader.
         #expect(span.lowerBound >= .seconds(1) && span.upperBound <= .seconds(mode == .on ? 7 : 12), "\(span)")
-        if mode == .on { #expect(forecast.others == [.init("gamma", .notSynchronous)]) }
+        if mode == .on { #expect(forecast.ineligibleMembers == [.init("gamma", .notSynchronous)]) }
     }
 
     @Test func `with nobody to confirm it, no commit gets through in strict mode`() {
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
-        #expect(strict.forecast(.dies("alpha")).longestPause != nil)
-        let last = strict.tagged("gamma", "nosync").forecast(.dies("alpha"))
+        #expect(strict.forecast(.failure("alpha")).maximumDowntime != nil)
+        let last = strict.tagged("gamma", "nosync").forecast(.failure("alpha"))
         #expect(last.leaders == ["beta"])
-        #expect(last.longestPause == nil)
+        #expect(last.maximumDowntime == nil)
     }
 
     @Test func `without sealed failover a synchronous standby waits for the lease`() throws {
-        let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(.dies("alpha"))
+        let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(.failure("alpha"))
         #expect(forecast.leaders == ["beta"])
         #expect(try #require(pause(forecast)).lowerBound >= .seconds(20))
         #expect(forecast.loss == .nothing)
@@ -98,8 +98,8 @@ import Testing
     @Test func `with sealed_failover always an asynchronous standby waits for the silence`() throws {
         let live = LiveCluster.synchronous()
         var settings = live.settings
-        (settings.synchronousMode, settings.sealsAlways) = (.off, true)
-        let forecast = live.with(settings).forecast(.dies("alpha"))
+        (settings.synchronousMode, settings.allowsAsyncSealedFailover) = (.off, true)
+        let forecast = live.with(settings).forecast(.failure("alpha"))
         #expect(forecast.leaders == ["beta", "gamma"])
         let span = try #require(pause(forecast))
         #expect(span.lowerBound >= .seconds(4) && span.upperBound <= .seconds(10), "\(span)")
@@ -107,9 +107,9 @@ import Testing
     }
 
     @Test func `a leader that is cut off stops before its lease ends`() throws {
-        let forecast = LiveCluster.healthy.forecast(.isCutOff("alpha"))
+        let forecast = LiveCluster.healthy.forecast(.partition("alpha"))
         #expect(forecast.leaders == ["beta", "gamma"])
-        let orphaned = try #require(forecast.orphaned)
+        let orphaned = try #require(forecast.lostWriteWindow)
         #expect(orphaned.upperBound < .seconds(30), "\(orphaned)")
         #expect(try #require(pause(forecast)).lowerBound > orphaned.lowerBound)
     }
@@ -117,38 +117,38 @@ import Testing
     // MARK: a standby dies
 
     @Test func `a standby's death costs nothing but redundancy`() {
-        let forecast = LiveCluster.healthy.forecast(.dies("beta"))
-        #expect(forecast.writes == .goOn)
+        let forecast = LiveCluster.healthy.forecast(.failure("beta"))
+        #expect(forecast.writes == .uninterrupted)
         #expect(forecast.leaders == ["alpha"])
         #expect(forecast.successors == ["gamma"])
     }
 
     @Test func `commits wait for a synchronous standby until it is given up`() {
-        #expect(LiveCluster.synchronous().forecast(.dies("beta")).longestPause == .seconds(16))
-        #expect(LiveCluster.synchronous().forecast(.dies("gamma")).writes == .goOn)
-        #expect(LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.dies("beta")).writes == .goOn)
+        #expect(LiveCluster.synchronous().forecast(.failure("beta")).maximumDowntime == .seconds(16))
+        #expect(LiveCluster.synchronous().forecast(.failure("gamma")).writes == .uninterrupted)
+        #expect(LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.failure("beta")).writes == .uninterrupted)
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
-        #expect(strict.forecast(.dies("beta")).longestPause == .seconds(16), "gamma takes its place")
-        let last = strict.tagged("gamma", "nosync").forecast(.dies("beta"))
-        #expect(last.longestPause == nil)
+        #expect(strict.forecast(.failure("beta")).maximumDowntime == .seconds(16), "gamma takes its place")
+        let last = strict.tagged("gamma", "nosync").forecast(.failure("beta"))
+        #expect(last.maximumDowntime == nil)
     }
 
     // MARK: the store
 
     @Test func `without the store the leader stops in time, and comes back with it`() throws {
-        let forecast = LiveCluster.healthy.forecast(.storeIsGone)
+        let forecast = LiveCluster.healthy.forecast(.dcsOutage)
         #expect(forecast.leaders.isEmpty)
         guard case .stop(let after) = forecast.writes else { return #expect(Bool(false), "\(forecast)") }
         #expect(after.lowerBound >= .seconds(10) && after.upperBound < .seconds(30), "\(after)")
-        #expect(try #require(forecast.recovery).upperBound < .seconds(15))
+        #expect(try #require(forecast.recoveryTime).upperBound < .seconds(15))
     }
 
     @Test func `in failsafe mode it goes on while everybody agrees`() {
         let live = LiveCluster.healthy.settings { $0.isFailsafeModeEnabled = true }.with { live in
             live.cluster.failsafe = ["alpha": "http://a", "beta": "http://b", "gamma": "http://c"]
         }
-        #expect(live.forecast(.storeIsGone).writes == .goOn)
-        #expect(live.silent("gamma").forecast(.storeIsGone).leaders.isEmpty)
+        #expect(live.forecast(.dcsOutage).writes == .uninterrupted)
+        #expect(live.silent("gamma").forecast(.dcsOutage).leaders.isEmpty)
     }
 
     // MARK: an operator's wish
@@ -159,8 +159,8 @@ import Testing
         #expect(try #require(pause(forecast)).upperBound < .seconds(12))
         let refused = LiveCluster.healthy.tagged("gamma", "nofailover").forecast(.switchover(to: "gamma"))
         #expect(refused.leaders == ["alpha"])
-        #expect(refused.writes == .goOn)
-        #expect(refused.others == [.init("gamma", .notAllowed)])
+        #expect(refused.writes == .uninterrupted)
+        #expect(refused.ineligibleMembers == [.init("gamma", .notAllowed)])
         #expect(LiveCluster.healthy.forecast(.switchover(to: nil)).leaders == ["beta", "gamma"])
     }
 
@@ -169,17 +169,17 @@ import Testing
         var settings = live.settings
         #expect(live.reactions(to: settings).isEmpty)
         settings.ttl = .seconds(20)
-        #expect(live.with(settings).forecast(.dies("alpha")).longestPause ?? .zero < .seconds(26))
+        #expect(live.with(settings).forecast(.failure("alpha")).maximumDowntime ?? .zero < .seconds(26))
         settings.standbyCluster = RemoteSource(["host": "elsewhere"])
         #expect(live.reactions(to: settings).contains { $0.hasPrefix("alpha: ") })
         settings.standbyCluster = nil
         settings.synchronousMode = .on
-        #expect(live.with(settings).forecast(.dies("alpha")).loss == .nothing)
+        #expect(live.with(settings).forecast(.failure("alpha")).loss == .nothing)
     }
 
     @Test func `times are rounded so that the truth stays inside`() {
-        #expect((Duration.milliseconds(20_010)...(.milliseconds(35_200))).words == "20 to 36 s")
-        #expect((Duration.milliseconds(1510)...(.milliseconds(4210))).words == "1.5 to 4.3 s")
-        #expect((Duration.zero...(.seconds(16))).words == "up to 16 s")
+        #expect((Duration.milliseconds(20_010)...(.milliseconds(35_200))).formatted == "20 to 36 s")
+        #expect((Duration.milliseconds(1510)...(.milliseconds(4210))).formatted == "1.5 to 4.3 s")
+        #expect((Duration.zero...(.seconds(16))).formatted == "up to 16 s")
     }
 }

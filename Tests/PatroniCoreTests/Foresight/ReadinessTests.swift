@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Ready") struct ReadinessTests {
     private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> Readiness.Verdict {
-        Readiness(live, Allowance(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })).verdict
+        Readiness(live, FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })).verdict
     }
 
     @Test func `a healthy cluster is ready by its own settings`() {
@@ -18,7 +18,7 @@ import Testing
 
     @Test func `what is allowed decides`() {
         #expect(verdict(.healthy, 60) == .ready)
-        let slow = Readiness(.healthy, Allowance(downtime: .seconds(30)))
+        let slow = Readiness(.healthy, FailureBudget(downtime: .seconds(30)))
         #expect(slow.verdict == .notReady)
         #expect(slow.findings.filter { $0.verdict == .notReady }.map(\.member) == ["alpha"])
         #expect(verdict(.healthy, nil, 0) == .notReady)
@@ -38,7 +38,7 @@ import Testing
             "slot_problems": ["feed": "needs WAL"],
         ]
         let problems = try #require(MemberReport(statusPage: page)).slotProblems
-        let readiness = Readiness(LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, Allowance())
+        let readiness = Readiness(LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
         #expect(readiness.verdict == .notReady)
         #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
         #expect(readiness.json["slots"]?.array?.count == 1)
@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test func `the answer names the member, the price and what to do`() {
-        let lines = Readiness(.healthy, Allowance(downtime: .seconds(20))).lines
+        let lines = Readiness(.healthy, FailureBudget(downtime: .seconds(20))).lines
         #expect(lines.first == "Not ready.")
         #expect(lines.contains { $0.hasPrefix("  If alpha died, nothing could be written for up to ") })
         #expect(lines.contains { $0.contains("synchronous_mode") })

@@ -10,13 +10,13 @@ import Testing
 @Suite("Nobody leads") struct ElectionReportTests {
     /// What beta says of everybody when its turn has ended.
     private func report(
-        _ now: Observation, _ peers: [PeerStatus]? = nil, memory: (inout Memory) -> Void = { _ in },
+        _ now: Observation, _ peers: [PeerStatus]? = nil, memory: (inout RuleMemory) -> Void = { _ in },
         world: (inout World) -> Void = { _ in }
     ) -> ElectionReport? {
         var surroundings = World()
         if let peers { surroundings.peers = peers }
         world(&surroundings)
-        var remembered = Memory()
+        var remembered = RuleMemory()
         memory(&remembered)
         let seen = Transcript.of(now, remembered, surroundings)
         guard case .settled(let reason, _)? = seen.decisions.last else { return nil }
@@ -107,7 +107,7 @@ import Testing
         #expect(found["gamma"] == nil)
         let theirs = Observation.standby.unlocked.tagged("failover_priority", 5)
         let seen = try #require(
-            report(theirs, [dead, .standby("gamma")], memory: { $0.noRaceUntil = .start + .seconds(5) }))
+            report(theirs, [dead, .standby("gamma")], memory: { $0.raceBackoffUntil = .start + .seconds(5) }))
         #expect(seen["beta"] == .backingOff)
         #expect(seen["gamma"] == .lowerPriority(than: "beta", theirs: 5, ours: 1))
     }
@@ -122,7 +122,7 @@ import Testing
     @Test func `somebody still is a primary, or has no working watchdog`() throws {
         let found = try #require(
             report(.standby.unlocked, [.primary("alpha"), .standby("gamma").with { $0.hasWatchdogFailed = true }]))
-        #expect(found["alpha"] == .primaryWithoutKey)
+        #expect(found["alpha"] == .primaryWithoutLock)
         #expect(found["beta"] == .primaryElsewhere("alpha"))
         #expect(found["gamma"] == .watchdog)
     }
@@ -160,7 +160,7 @@ import Testing
         let situation = Situation(seen.turn.observation, seen.turn.memory, seen.turn.facts)
         let found = try #require(ElectionReport(situation, end: .notAllowedToLead))
         #expect(found["gamma"] == .notAllowed)
-        #expect(found["alpha"] == .notAsked)
+        #expect(found["alpha"] == .notQueried)
     }
 
     @Test func `it is told once, and again when something else stands in the way`() throws {
@@ -168,36 +168,36 @@ import Testing
         let first = try #require(report(behind, [dead, .standby("gamma", at: 100)]))
         let closer = try #require(report(behind, [dead, .standby("gamma", at: 90)]))
         let other = try #require(report(behind, [.standby("alpha", at: 50), .standby("gamma", at: 90)]))
-        let told1 = log.news(first)
+        let told1 = log.updateElection(first)
         #expect(told1 == first)
-        let told2 = log.news(closer)
+        let told2 = log.updateElection(closer)
         #expect(told2 == nil)
         #expect(log.currentElection == closer)
-        let told3 = log.news(other)
+        let told3 = log.updateElection(other)
         #expect(told3 == other)
-        let told4 = log.news(nil)
+        let told4 = log.updateElection(nil)
         #expect(told4 == nil)
-        let told5 = log.news(other)
+        let told5 = log.updateElection(other)
         #expect(told5 == other)
-        let told6 = log.needsAnswers(first, at: .start)
+        let told6 = log.beginQueryIfDue(first, at: .start)
         #expect(told6)
-        let told7 = log.needsAnswers(closer, at: .start + .seconds(1))
+        let told7 = log.beginQueryIfDue(closer, at: .start + .seconds(1))
         #expect(!told7)
-        let told8 = log.needsAnswers(closer, at: .start + .seconds(31))
+        let told8 = log.beginQueryIfDue(closer, at: .start + .seconds(31))
         #expect(told8)
     }
 
     @Test func `every obstacle has words of its own`() {
-        let all: [Obstacle] = [
+        let all: [PromotionObstacle] = [
             .unreachable, .notAllowed, .watchdog, .notRunning, .starting, .withoutData, .tooFarBehind(ByteCount(1)),
             .behind("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
             .otherTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
             .lowerPriority(than: "x", theirs: 2, ours: 1), .paused, .notChosen("x"),
-            .primaryElsewhere("x"), .primaryWithoutKey, .backingOff, .settlingDown(left: .zero), .notInFailsafeMap,
-            .promised(["x"]), .undecided, .lostRace, .busy("x"), .notAsked,
+            .primaryElsewhere("x"), .primaryWithoutLock, .backingOff, .raceBackoff(left: .zero), .notInFailsafeMap,
+            .failsafePromise(["x"]), .undecided, .lostRace, .busy("x"), .notQueried,
             .other("x"),
         ]
-        #expect(Set(all.map(\.word)).count == all.count)
+        #expect(Set(all.map(\.code)).count == all.count)
         #expect(Set(all.map(\.description)).count == all.count)
     }
 }

@@ -7,26 +7,26 @@ import Testing
 @testable import PatroniHA
 @testable import PatroniSupport
 
-extension TurnRecord {
+extension CycleRecord {
     /// A turn driven to its end, as the agent writes it down.
-    static func of(_ now: Observation, _ memory: Memory = Memory(), _ world: World = World()) -> TurnRecord {
-        var record = TurnRecord(observation: now, memory: memory, steps: [], took: .milliseconds(7))
-        var turn = Turn(now, memory)
+    static func of(_ now: Observation, _ memory: RuleMemory = RuleMemory(), _ world: World = World()) -> CycleRecord {
+        var record = CycleRecord(observation: now, memory: memory, steps: [], took: .milliseconds(7))
+        var turn = Cycle(now, memory)
         while true {
             let verdict = turn.next()
             let learned = world.answer(verdict.decision, for: turn.observation)
             let began = turn.observation.now
-            record.steps.append(Step(verdict: verdict, learned: learned, began: began, took: .milliseconds(2)))
+            record.steps.append(Step(verdict: verdict, result: learned, began: began, took: .milliseconds(2)))
             guard let learned else { return record }
-            turn.learn(learned, at: began + .milliseconds(2))
+            turn.record(learned, at: began + .milliseconds(2))
         }
     }
 
-    var entry: FlightEntry { FlightEntry(at: .noon, member: observation.me, event: .turn(self)) }
+    var entry: FlightEntry { FlightEntry(at: .noon, member: observation.me, event: .cycle(self)) }
 }
 
 @Suite("Flight record") struct RecordTests {
-    private static func random(_ seed: UInt64) -> TurnRecord {
+    private static func random(_ seed: UInt64) -> CycleRecord {
         var random = SeededRandom(seed: seed)
         let now = random.observation()
         return .of(now, random.memory(), random.world())
@@ -40,23 +40,23 @@ extension TurnRecord {
             let read = try FlightEntry(line: line)
             var wanted = record
             wanted.observation = Redaction.observation(record.observation)
-            #expect(read.turn == wanted, "seed \(seed)")
-            #expect(read.turn?.replay() == nil, "seed \(seed)")
+            #expect(read.cycle == wanted, "seed \(seed)")
+            #expect(read.cycle?.replay() == nil, "seed \(seed)")
             #expect(try FlightEntry(line: read.line()) == read, "seed \(seed)")
             #expect(try read.line() == line, "seed \(seed)")
         }
     }
 
     @Test func `a rule that decides otherwise today is found`() throws {
-        let record = try FlightEntry(line: TurnRecord.of(.standby.unlocked).entry.line()).turn
+        let record = try FlightEntry(line: CycleRecord.of(.standby.unlocked).entry.line()).cycle
         let difference = try #require(record?.replay(EveryRule.tables(without: "leader-race/ask-the-others")))
         #expect(difference.step == 1)
-        #expect(difference.then.rule == "leader-race/ask-the-others")
-        #expect(difference.now.rule == "leader-race/healthiest")
+        #expect(difference.recorded.rule == "leader-race/ask-the-others")
+        #expect(difference.replayed.rule == "leader-race/healthiest")
     }
 
     @Test func `a changed byte anywhere is noticed`() throws {
-        let line = Array(try TurnRecord.of(.primary).entry.line().utf8)
+        let line = Array(try CycleRecord.of(.primary).entry.line().utf8)
         for index in line.indices {
             for mask: UInt8 in [1, 0x20, 0x80] {
                 var damaged = line
@@ -74,10 +74,10 @@ extension TurnRecord {
     }
 
     @Test func `a field that a record of an older version lacks has its default`() throws {
-        var json = try #require(try JSON(encoding: Memory()).object)
+        var json = try #require(try JSON(encoding: RuleMemory()).object)
         json["role"] = nil
         json["divergence"] = nil
-        #expect(try JSON.object(json).decoded(Memory.self) == Memory())
+        #expect(try JSON.object(json).decoded(RuleMemory.self) == RuleMemory())
         var now = try #require(try JSON(encoding: Observation.primary).object)
         var settings = try #require(now["settings"]?.object)
         settings["ttl"] = nil
@@ -90,7 +90,7 @@ extension TurnRecord {
         now["lease"] = ["held": ["until": "soon"]]
         let error = #expect(throws: RecordError.self) { try JSON.object(now).decoded(Observation.self) }
         #expect(error?.description == "lease.held.until: expected an object")
-        #expect(throws: RecordError.self) { try JSON.string("x").decoded(TurnRecord.self) }
+        #expect(throws: RecordError.self) { try JSON.string("x").decoded(CycleRecord.self) }
         #expect(throws: RecordError.self) { try JSON.object([:]).decoded(FlightEntry.self) }
     }
 
@@ -149,24 +149,24 @@ extension TurnRecord {
         var record = ShutdownRecord(now)
         var shutdown = Shutdown(now)
         let events: [Shutdown.Event] = [
-            .stopOrdered, .checkpointWritten(ShutdownCheckpoint(location: LSN(100)), at: .start),
-            .peers([.standby("beta", at: 128)], at: .start), .keyReleased(.written(nil)), .serverStopped(nil),
+            .stopRequested, .checkpointWritten(ShutdownCheckpoint(location: LSN(100)), at: .start),
+            .peers([.standby("beta", at: 128)], at: .start), .lockReleased(.written(nil)), .serverStopped(nil),
             .memberPublished,
         ]
         for event in events {
-            record.note(.init(shutdown.next(), event, began: .start))
-            shutdown.learn(event)
+            record.append(.init(shutdown.next(), event, began: .start))
+            shutdown.record(event)
         }
-        record.note(.init(shutdown.next(), nil, began: .start))
-        let line = try FlightEntry(at: .noon, member: "alpha", event: .letGo(record)).line()
-        guard case .letGo(let read) = try FlightEntry(line: line).event else {
+        record.append(.init(shutdown.next(), nil, began: .start))
+        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).line()
+        guard case .shutdown(let read) = try FlightEntry(line: line).event else {
             Issue.record("another event")
             return
         }
         #expect(read.steps == record.steps)
         #expect(read.replay() == nil)
         var changed = read
-        changed.observation.store = .silent(.noAnswer)
+        changed.observation.dcs = .unreachable(.noAnswer)
         changed.observation.lease = .none
         #expect(changed.replay() != nil)
     }
@@ -175,17 +175,17 @@ extension TurnRecord {
 @Suite("Records of stops") struct ShutdownRecordTests {
     @Test func `a stop is replayed for the purpose it had`() throws {
         var record = ShutdownRecord(.primary, purpose: .becomingStandby(isArchiving: true))
-        var shutdown = record.beginning
+        var shutdown = record.initialState
         let checkpoint = ShutdownCheckpoint(location: LSN(100))
-        for event in [.stopOrdered, .checkpointWritten(checkpoint, at: .start), .serverStopped(checkpoint)]
+        for event in [.stopRequested, .checkpointWritten(checkpoint, at: .start), .serverStopped(checkpoint)]
             as [Shutdown.Event]
         {
-            record.note(.init(shutdown.next(), event, began: .start))
-            shutdown.learn(event)
+            record.append(.init(shutdown.next(), event, began: .start))
+            shutdown.record(event)
         }
-        record.note(.init(shutdown.next(), nil, began: .start))
-        let line = try FlightEntry(at: .noon, member: "alpha", event: .letGo(record)).line()
-        guard case .letGo(var read) = try FlightEntry(line: line).event else {
+        record.append(.init(shutdown.next(), nil, began: .start))
+        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).line()
+        guard case .shutdown(var read) = try FlightEntry(line: line).event else {
             Issue.record("another event")
             return
         }
@@ -226,12 +226,12 @@ extension TurnRecord {
                 "host": "elsewhere", "password": "hunter2", "restore_command": "fetch hunter2", "port": 5432,
             ])
         }
-        var memory = Memory()
-        memory.cloneFailure = .init(why: "pg_basebackup: connection to password=hunter2 failed", at: .start)
-        let line = try TurnRecord.of(now, memory).entry.line()
+        var memory = RuleMemory()
+        memory.cloneFailure = .init(reason: "pg_basebackup: connection to password=hunter2 failed", at: .start)
+        let line = try CycleRecord.of(now, memory).entry.line()
         #expect(!line.contains("hunter2"))
         #expect(line.contains("elsewhere"))
-        let turn = try #require(try FlightEntry(line: line).turn)
+        let turn = try #require(try FlightEntry(line: line).cycle)
         #expect(turn.replay() == nil)
     }
 }
@@ -249,8 +249,8 @@ extension TurnRecord {
         func entry(_ second: Int) -> FlightEntry {
             FlightEntry(at: WallTime(secondsSince1970: Int64(second)), member: "alpha", event: .started(version: "1"))
         }
-        log.note(entry(200))
-        log.recall((1...150).map(entry))
+        log.record(entry(200))
+        log.prepend((1...150).map(entry))
         #expect(log.entries.count == FlightLog.capacity)
         #expect(log.entries.last == entry(200))
         #expect(log.entries.dropLast().last == entry(150))
@@ -258,10 +258,10 @@ extension TurnRecord {
 
     @Test func `a quiet turn is not written down, whatever the leader does`() {
         var log = FlightLog()
-        let told1 = log.note(.of(.primary), role: .primary)
+        let told1 = log.record(.of(.primary), role: .primary)
         #expect(told1 != nil)
         for second in 1...50 {
-            let told2 = log.note(.of(later(.primary, second)), role: .primary)
+            let told2 = log.record(.of(later(.primary, second)), role: .primary)
             #expect(told2 == nil)
         }
         #expect(log.entries.count == 1)
@@ -270,21 +270,21 @@ extension TurnRecord {
 
     @Test func `what changes is written down`() {
         var log = FlightLog()
-        let told3 = log.note(.of(.standby), role: .replica)
+        let told3 = log.record(.of(.standby), role: .replica)
         #expect(told3 != nil)
-        let told4 = log.note(.of(.standby.ledBy("gamma")), role: .replica)
+        let told4 = log.record(.of(.standby.ledBy("gamma")), role: .replica)
         #expect(told4 != nil)
-        let told5 = log.note(.of(.standby.storeSilent), role: .replica)
+        let told5 = log.record(.of(.standby.storeSilent), role: .replica)
         #expect(told5 != nil)
-        let other = Observation.standby.with { $0.store = .silent(StoreFailure(.unreachable, "another text")) }
-        let told6 = log.note(.of(other), role: .replica)
+        let other = Observation.standby.with { $0.dcs = .unreachable(DCSError(.unreachable, "another text")) }
+        let told6 = log.record(.of(other), role: .replica)
         #expect(told6 == nil)
-        let told7 = log.note(.of(.standby), role: .replica)
+        let told7 = log.record(.of(.standby), role: .replica)
         #expect(told7 != nil)
-        let won = log.note(.of(.standby.unlocked), role: .replica)
-        #expect(won?.turn?.deeds.last == .begin(.promote))
-        #expect(won?.turn?.leaderLastSeen == .start)
-        let told8 = log.note(.of(.standby), role: .primary)
+        let won = log.record(.of(.standby.unlocked), role: .replica)
+        #expect(won?.cycle?.actions.last == .begin(.promote))
+        #expect(won?.cycle?.leaderLastSeen == .start)
+        let told8 = log.record(.of(.standby), role: .primary)
         #expect(told8 != nil)
     }
 
@@ -294,8 +294,8 @@ extension TurnRecord {
         world.acquisition = .unknown(.noAnswer)
         var written = 0
         for second in 0..<60 {
-            let turn = TurnRecord.of(later(.standby.unlocked, second), Memory(), world)
-            if log.note(turn, role: .replica) != nil { written += 1 }
+            let turn = CycleRecord.of(later(.standby.unlocked, second), RuleMemory(), world)
+            if log.record(turn, role: .replica) != nil { written += 1 }
         }
         #expect(written == 6)
     }
@@ -303,7 +303,7 @@ extension TurnRecord {
     @Test func `only the last changes are kept in memory`() {
         var log = FlightLog()
         for number in 0..<300 {
-            log.note(FlightEntry(at: .noon, member: "beta", event: .started(version: "\(number)")))
+            log.record(FlightEntry(at: .noon, member: "beta", event: .started(version: "\(number)")))
         }
         #expect(log.entries.count == FlightLog.capacity)
         #expect(log.entries.last?.event == .started(version: "299"))

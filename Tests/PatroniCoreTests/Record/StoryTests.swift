@@ -18,18 +18,18 @@ import Testing
     /// beta followed alpha, alpha's key ended, beta took over.
     private var takeover: FlightLog {
         var log = FlightLog()
-        var memory = Memory()
+        var memory = RuleMemory()
         func turn(_ now: Observation, _ role: MemberRole) {
             var world = World()
             world.peers = [.silent("alpha"), .standby("gamma", at: 90)]
-            let record = TurnRecord.of(now, memory, world)
-            _ = log.note(record, role: role)
+            let record = CycleRecord.of(now, memory, world)
+            _ = log.record(record, role: role)
         }
         turn(.standby, .replica)
         turn(later(.standby, 5), .replica)
         turn(later(.standby.unlocked, 8), .replica)
         memory.role = .primary
-        log.note(
+        log.record(
             FlightEntry(
                 at: .noon + .milliseconds(8110), member: "beta",
                 event: .ended(.promote, .succeeded, took: .milliseconds(110))))
@@ -41,8 +41,8 @@ import Testing
 
     @Test func `a takeover is told from the end of the key to the promotion`() throws {
         let log = takeover
-        #expect(log.stories.count == 2)
-        let story = try #require(log.stories.last)
+        #expect(log.transitions.count == 2)
+        let story = try #require(log.transitions.last)
         #expect(story.title == "beta became the leader after alpha")
         #expect(story.isTakeover)
         #expect(
@@ -66,19 +66,19 @@ import Testing
     }
 
     @Test func `a story survives the way to another program`() throws {
-        for story in takeover.stories {
+        for story in takeover.transitions {
             let json = try JSON.parse(JSON.object(story.json).text(.spaced))
-            let read = try #require(Story(json: json))
+            let read = try #require(TransitionReport(json: json))
             #expect(read == story)
         }
-        #expect(Story(json: nil) == nil)
-        #expect(Story(json: ["member": "x"]) == nil)
+        #expect(TransitionReport(json: nil) == nil)
+        #expect(TransitionReport(json: ["member": "x"]) == nil)
     }
 
     @Test func `what is not over is told as such`() throws {
         var log = takeover
-        _ = log.note(.of(later(.primary, 20).storeSilent), role: .primary)
-        let story = try #require(log.stories.last)
+        _ = log.record(.of(later(.primary, 20).storeSilent), role: .primary)
+        let story = try #require(log.transitions.last)
         #expect(story.after == nil)
         #expect(story.title == "beta led before, and has not settled yet" || story.title.hasPrefix("alpha led before"))
         #expect(!story.isLeaderChange)
@@ -86,40 +86,40 @@ import Testing
 
     @Test func `a new leader elsewhere, and small repairs`() throws {
         var log = FlightLog()
-        _ = log.note(.of(.standby), role: .replica)
-        #expect(log.stories.map(\.title) == ["beta came up and follows alpha"])
-        _ = log.note(.of(later(.standby.paused, 1)), role: .replica)
-        #expect(log.stories.count == 1)
-        _ = log.note(.of(later(.standby.ledBy("gamma"), 2)), role: .replica)
-        #expect(log.stories.last?.title == "beta follows gamma after alpha")
-        #expect(log.stories.last?.isLeaderChange == true)
+        _ = log.record(.of(.standby), role: .replica)
+        #expect(log.transitions.map(\.title) == ["beta came up and follows alpha"])
+        _ = log.record(.of(later(.standby.paused, 1)), role: .replica)
+        #expect(log.transitions.count == 1)
+        _ = log.record(.of(later(.standby.ledBy("gamma"), 2)), role: .replica)
+        #expect(log.transitions.last?.title == "beta follows gamma after alpha")
+        #expect(log.transitions.last?.isLeaderChange == true)
     }
 
     @Test func `a request that a quiet turn saw first is told when it led to something`() throws {
         var log = FlightLog()
         let asked = Observation.standby.asked(.switchover(to: "beta"))
-        _ = log.note(.of(.standby), role: .replica)
-        _ = log.note(.of(later(asked.paused, 1)), role: .replica)
-        _ = log.note(.of(later(asked.ledBy("gamma"), 2)), role: .replica)
-        let lines = try #require(log.stories.last).lines.map(\.text)
+        _ = log.record(.of(.standby), role: .replica)
+        _ = log.record(.of(later(asked.paused, 1)), role: .replica)
+        _ = log.record(.of(later(asked.ledBy("gamma"), 2)), role: .replica)
+        let lines = try #require(log.transitions.last).lines.map(\.text)
         #expect(lines.contains("an operator asked for a switchover from alpha to beta"))
     }
 
     @Test func `a restart is a story, a comparison of logs is none`() throws {
         var log = FlightLog()
-        _ = log.note(.of(.standby), role: .replica)
-        log.note(FlightEntry(at: .noon, member: "beta", event: .requested(.restart(startTimeout: nil))))
-        log.note(
+        _ = log.record(.of(.standby), role: .replica)
+        log.record(FlightEntry(at: .noon, member: "beta", event: .requested(.restart(startTimeout: nil))))
+        log.record(
             FlightEntry(
                 at: .noon, member: "beta", event: .ended(.restart(startTimeout: nil), .succeeded, took: .seconds(2))))
-        _ = log.note(.of(later(.standby.paused, 3)), role: .replica)
-        #expect(log.stories.last?.title == "beta follows alpha again")
-        log.note(
+        _ = log.record(.of(later(.standby.paused, 3)), role: .replica)
+        #expect(log.transitions.last?.title == "beta follows alpha again")
+        log.record(
             FlightEntry(
                 at: .noon, member: "beta",
                 event: .ended(.checkDivergence(from: "alpha"), .divergence(.none), took: .seconds(1))))
-        _ = log.note(.of(later(.standby, 4)), role: .replica)
-        #expect(log.stories.count == 2)
+        _ = log.record(.of(later(.standby, 4)), role: .replica)
+        #expect(log.transitions.count == 2)
     }
 
     @Test(arguments: [
@@ -128,14 +128,14 @@ import Testing
         (.milliseconds(41_600), "42 s"),
     ])
     func `durations have three digits at most`(_ duration: Duration, _ text: String) {
-        #expect(duration.words == text)
+        #expect(duration.preciseDescription == text)
     }
 
     @Test func `every rule's sentence is found, without the ledger's numbers`() {
         for name in EveryRule.names {
-            let sentence = Rules.sentence(of: name)
+            let sentence = Rules.explanation(of: name)
             #expect(sentence?.contains("(HA-") == false, "\(name)")
         }
-        #expect(Rules.sentence(of: "no/such-rule") == nil)
+        #expect(Rules.explanation(of: "no/such-rule") == nil)
     }
 }

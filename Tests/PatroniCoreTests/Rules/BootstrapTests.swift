@@ -13,36 +13,36 @@ import Testing
         $0 = Cluster()
         $0.initialize = .inProgress
     }.noLease
-    static let finished: @Sendable (inout Memory) -> Void = {
-        $0.ended(.bootstrap, .succeeded, at: .start, settings: ClusterSettings())
+    static let finished: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(.bootstrap, .succeeded, at: .start, settings: ClusterSettings())
     }
-    static let failed: @Sendable (inout Memory) -> Void = {
-        $0.ended(.bootstrap, .failed("initdb failed"), at: .start, settings: ClusterSettings())
+    static let failed: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(.bootstrap, .failed("initdb failed"), at: .start, settings: ClusterSettings())
     }
 
     static let rows: [Row] = [
         Row(
             "identity first, then the configuration, then the key, then everybody is told", created, memory: finished,
             fires: "finishing-bootstrap/done",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderKey, .assume(.primary)],
+            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.primary)],
             then: .settles(.initializedCluster)),
         Row(
             "what was written already is not written again",
             created.cluster {
                 $0.initialize = .done(.ours)
                 $0.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(3))
-            }, memory: finished, fires: "finishing-bootstrap/lead", doing: [.acquireLeaderKey, .assume(.primary)],
+            }, memory: finished, fires: "finishing-bootstrap/lead", doing: [.acquireLeaderLock, .assumeInitialRole(.primary)],
             then: .settles(.initializedCluster)),
         Row(
             "whether the key is ours is not known yet", created, memory: finished,
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "finishing-bootstrap/unknown",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderKey],
+            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock],
             then: .settles(.raceUndecided(.noAnswer))),
         Row(
             "somebody else leads: our database must not be a second primary", created, memory: finished,
             world: { $0.acquisition = .lostTo("beta") }, fires: "finishing-bootstrap/lost",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderKey],
-            then: .begins(.demote(.immediateWithoutKey))),
+            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock],
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "somebody else's data has become the cluster: ours is not published over it",
             created.cluster { $0.initialize = .done(.foreign) }, memory: finished,
@@ -61,11 +61,11 @@ import Testing
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `the next turn comes at once, as an ordinary leader`() {
-        var memory = Memory()
+        var memory = RuleMemory()
         Self.finished(&memory)
         let seen = Transcript.of(Self.created, memory)
         #expect(seen.again == .zero)
-        #expect(seen.turn.memory.bootstrap == .notOurs)
+        #expect(seen.turn.memory.bootstrap == .inactive)
         #expect(seen.turn.memory.role == .primary)
     }
 }

@@ -7,14 +7,14 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("The cluster's home") struct ClusterHomeTests {
-    private static let data = DataDirectory.holds(.make(.inProduction))
-    private static let silence = StoreFailure(.unreachable, "no answer")
+    private static let data = DataDirectory.initialized(.make(.inProduction))
+    private static let silence = DCSError(.unreachable, "no answer")
 
     private static func place(
-        _ kind: OtherPlace.Kind = .withoutGroup, _ cluster: Cluster = .healthy
-    ) -> OtherPlace { OtherPlace(kind, "etcd3 below /service/demo/", .cluster(cluster)) }
+        _ kind: AlternateLocation.Kind = .withoutGroup, _ cluster: Cluster = .healthy
+    ) -> AlternateLocation { AlternateLocation(kind, "etcd3 below /service/demo/", .cluster(cluster)) }
 
-    private static let silent = OtherPlace(.store("etcd3", inUse: "consul"), "etcd3 at h", .silent(silence))
+    private static let silent = AlternateLocation(.dcs("etcd3", inUse: "consul"), "etcd3 at h", .unreachable(silence))
 
     private static func cluster(_ change: (inout Cluster) -> Void) -> Cluster {
         var cluster = Cluster.healthy
@@ -23,14 +23,14 @@ import Testing
     }
 
     private static func find(
-        _ places: [OtherPlace], _ directory: DataDirectory = data
-    ) -> ClusterHome { ClusterHome.find(directory, places, me: "alpha") }
+        _ places: [AlternateLocation], _ directory: DataDirectory = data
+    ) -> ClusterLocation { ClusterLocation.find(directory, places, me: "alpha") }
 
     @Test func `only an empty cluster raises the question`() {
-        #expect(ClusterHome.isInQuestion(Cluster()))
-        #expect(!ClusterHome.isInQuestion(.healthy))
-        #expect(!ClusterHome.isInQuestion(Self.cluster { $0.leader = nil }))
-        #expect(!ClusterHome.isInQuestion(Self.cluster { $0.initialize = .absent }))
+        #expect(ClusterLocation.needsCheck(Cluster()))
+        #expect(!ClusterLocation.needsCheck(.healthy))
+        #expect(!ClusterLocation.needsCheck(Self.cluster { $0.leader = nil }))
+        #expect(!ClusterLocation.needsCheck(Self.cluster { $0.initialize = .absent }))
     }
 
     @Test func `data belong where their system identifier is`() {
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test func `in maintenance mode a cluster moves when its other members have left the old place`() {
-        func place(_ members: [Member], isPaused: JSON) -> OtherPlace {
+        func place(_ members: [Member], isPaused: JSON) -> AlternateLocation {
             Self.place(
                 .withoutGroup,
                 Self.cluster {
@@ -82,7 +82,7 @@ import Testing
     }
 
     @Test func `both places are named, and what to do`() throws {
-        func text(_ home: ClusterHome, _ directory: DataDirectory = Self.data) -> String {
+        func text(_ home: ClusterLocation, _ directory: DataDirectory = Self.data) -> String {
             home.text(directory, here: "etcd3 below /service/demo/0/") ?? "nothing"
         }
         let refusal = text(.elsewhere(Self.place()))
@@ -90,7 +90,7 @@ import Testing
             "etcd3 below /service/demo/.", "etcd3 below /service/demo/0/", "7000000000000000001", "take citus.group",
             "two primaries", "patronictl pause",
         ] { #expect(refusal.contains(part), "\(part): \(refusal)") }
-        let other = text(.elsewhere(Self.place(.store("etcd3", inUse: "consul"))), .empty)
+        let other = text(.elsewhere(Self.place(.dcs("etcd3", inUse: "consul"))), .empty)
         #expect(other.contains("take the section consul out of the configuration, so that etcd3 is used"))
         #expect(text(.unknown(Self.silent, Self.silence)).contains("no answer"))
         #expect(text(.moved(from: Self.place())).contains("moves from etcd3 below /service/demo/ to"))
@@ -99,7 +99,7 @@ import Testing
 
     @Test func `where all data are gone an operator learns how a new cluster begins`() {
         func told(_ change: (inout Cluster) -> Void) -> Bool {
-            ClusterHome.lostData(Self.cluster(change), name: "demo", me: "alpha")?.contains("patronictl remove demo")
+            ClusterLocation.lostDataMessage(Self.cluster(change), name: "demo", me: "alpha")?.contains("patronictl remove demo")
                 ?? false
         }
         #expect(

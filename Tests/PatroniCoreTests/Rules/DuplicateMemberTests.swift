@@ -23,7 +23,7 @@ import Testing
             then: .begins(.start(.standby(.nobody)))),
         Row(
             "a copy that was started as a primary is stopped", waiting.server(.primary()),
-            fires: "duplicate-member/stop-primary", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "duplicate-member/stop-primary", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a start is not begun twice", waiting.busy(.start(.standby(.nobody))), fires: "duplicate-member/job",
             then: .settles(.jobInProgress(.start(.standby(.nobody))))),
@@ -36,7 +36,7 @@ import Testing
 
     @Test func `the lock of another agent is never renewed`() {
         let decisions = Transcript.of(Self.waiting.server(.standby())).decisions
-        #expect(!decisions.contains { if case .act(.renewLeaderKey, _) = $0 { true } else { false } })
+        #expect(!decisions.contains { if case .act(.renewLeaderLock, _) = $0 { true } else { false } })
     }
 
     /// One agent that reads and writes the member key of alpha.

@@ -10,13 +10,13 @@ import Testing
 @Suite("Empty data directory") struct EmptyDataDirectoryTests {
     static let unreadable = Observation.empty.with { $0.directory = .unreadable("global/pg_control is too short") }
     static let inaccessible = Observation.empty.with { $0.directory = .inaccessible("Input/output error") }
-    static let failedClone: @Sendable (inout Memory) -> Void = {
-        $0.ended(
+    static let failedClone: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(
             .clone(from: .replica("gamma")), .failed("connection refused"), at: .start - .seconds(3),
             settings: ClusterSettings())
     }
-    static let failedCloneLongAgo: @Sendable (inout Memory) -> Void = {
-        $0.ended(
+    static let failedCloneLongAgo: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(
             .clone(from: .replica("gamma")), .failed("connection refused"), at: .start - .seconds(11),
             settings: ClusterSettings())
     }
@@ -88,12 +88,12 @@ import Testing
             then: .settles(.emptyWhilePaused)),
         Row(
             "a leader that has lost its data gives the key away", .crashedPrimary.with { $0.directory = .empty },
-            fires: "empty-data-directory/leader-without-data", doing: [.releaseLeaderKey],
+            fires: "empty-data-directory/leader-without-data", doing: [.releaseLeaderLock],
             then: .settles(.releasedEmptyDirectory)),
         Row(
             "so does one whose disk can't be read",
             .crashedPrimary.with { $0.directory = .inaccessible("Input/output error") },
-            fires: "empty-data-directory/released", doing: [.releaseLeaderKey],
+            fires: "empty-data-directory/released", doing: [.releaseLeaderLock],
             then: .settles(.releasedInaccessibleDirectory)),
         Row(
             "a disk that can't be read is not an empty one", inaccessible.brandNew,
@@ -114,7 +114,7 @@ import Testing
             then: .begins(.demote(.immediate))),
         Row(
             "the files have vanished under a running standby", .standby.with { $0.directory = .empty },
-            fires: "empty-data-directory/vanished", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "empty-data-directory/vanished", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "paused: even then nothing is stopped", .primary.paused.with { $0.directory = .empty },
             fires: "empty-data-directory/vanished-paused", then: .settles(.directoryVanished)),

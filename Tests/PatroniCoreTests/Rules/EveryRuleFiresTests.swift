@@ -23,7 +23,7 @@ enum EveryRule {
     static func tables(without name: String) -> [RuleTable] {
         Rules.tables.map { table in
             RuleTable(
-                table.name, table.sentence, when: table.applies,
+                table.name, table.explanation, when: table.applies,
                 table.rules.filter { "\(table.name)/\($0.name)" != name })
         }
     }
@@ -41,10 +41,10 @@ enum EveryRule {
 
     @Test func `names are lower-case words, sentences are sentences`() {
         for table in Rules.tables {
-            #expect(table.sentence.hasSuffix("."))
+            #expect(table.explanation.hasSuffix("."))
             for rule in table.rules {
                 #expect(rule.name.allSatisfy { $0.isLowercase || $0 == "-" }, "\(table.name)/\(rule.name)")
-                #expect(rule.sentence.last.map { ".?".contains($0) || rule.sentence.hasSuffix(".)") } == true)
+                #expect(rule.explanation.last.map { ".?".contains($0) || rule.explanation.hasSuffix(".)") } == true)
             }
         }
     }

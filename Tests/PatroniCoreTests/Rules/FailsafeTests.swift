@@ -22,10 +22,10 @@ import Testing
             then: .settles(.continuingInFailsafe)),
         Row(
             "so is a primary that takes back a key that has run out", .primary.failsafeOn.unlocked.lease(12),
-            world: { $0.acquisition = .unknown(.noAnswer) }, fires: "failsafe/accepted", doing: [.acquireLeaderKey],
+            world: { $0.acquisition = .unknown(.noAnswer) }, fires: "failsafe/accepted", doing: [.acquireLeaderLock],
             then: .settles(.continuingInFailsafe)),
         Row(
-            "all alone in the map: nobody has to agree", silent.with { $0.failsafe.circle = [:] }.lease(12),
+            "all alone in the map: nobody has to agree", silent.with { $0.failsafe.peers = [:] }.lease(12),
             world: { $0.failsafe = [] }, fires: "failsafe/accepted", then: .settles(.continuingInFailsafe)),
         Row(
             "one does not answer: there is time to ask again", silent.lease(12),
@@ -53,12 +53,12 @@ import Testing
             "after a restart of the agent nobody knows whether somebody else leads", silent.noLease,
             fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
         Row(
-            "not in the map: nobody is bound by agreeing", silent.with { $0.failsafe.circle = nil }.lease(4),
+            "not in the map: nobody is bound by agreeing", silent.with { $0.failsafe.peers = nil }.lease(4),
             fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
         Row(
             "the store says no: that is no silence (HA-220)", .primary.failsafeOn,
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "failsafe mode is off", silent.settings { $0.isFailsafeModeEnabled = false }.lease(4),
             fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
@@ -73,11 +73,11 @@ import Testing
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
         Row(
             "alpha has not come again: race", beta.promised(to: "alpha", for: 0), fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a lost answer has given us the key, but alpha goes on by our leave",
             .standby.failsafeOn.ledBy("beta")
-                .promised(to: "alpha"), fires: "holding-the-lock/promised", then: .settles(.promisedToWait("alpha"))),
+                .promised(to: "alpha"), fires: "holding-the-lock/promised", then: .settles(.boundByFailsafePromise("alpha"))),
         Row(
             "not in the map: nobody asked us", beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] },
             fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
@@ -86,7 +86,7 @@ import Testing
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
             }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a primary is one all the same",
             beta.cluster {
@@ -101,16 +101,16 @@ import Testing
             "with failsafe mode switched off, a member outside the map leads",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }
                 .settings { $0.isFailsafeModeEnabled = false },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a candidate outside the map is not waited for",
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
             }.asked(.failover(to: "gamma")), world: { $0.peers = [.standby("gamma", at: 100)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "an empty map is none", beta.cluster { $0.failsafe = [:] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "just started: alpha may be going on by a leave that we have forgotten",
             beta.with { $0.failsafe.startedAt = .start - .seconds(29) }, fires: "leader-race/may-have-promised",
@@ -119,28 +119,28 @@ import Testing
             "just started, but alpha has said that it leads no more",
             beta.with {
                 $0.failsafe.startedAt = .start - .seconds(29)
-                $0.failsafe.left = ["alpha"]
+                $0.failsafe.steppedDownMembers = ["alpha"]
             }, world: { $0.peers = [.standby("gamma")] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "just started, but the others say that they are no primaries",
             beta.with { $0.failsafe.startedAt = .start - .seconds(29) },
             world: { $0.peers = [.standby("alpha"), .standby("gamma")] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a ttl after the start nothing is left of it", beta.with { $0.failsafe.startedAt = .start - .seconds(30) },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
 
         // Older timelines
         Row(
             "a standby of an older timeline with the key lets it go", .standby.ledBy("beta").history(2),
-            fires: "holding-the-lock/older-timeline", doing: [.releaseLeaderKey], then: .settles(older)),
+            fires: "holding-the-lock/older-timeline", doing: [.releaseLeaderLock], then: .settles(older)),
         Row(
             "an operator may insist on it", .standby.ledBy("beta").history(2).asked(.failover(to: "beta")),
             fires: "holding-the-lock/promote", doing: [.clearFailoverRequest], then: .begins(.promote)),
         Row(
             "a crashed primary of an older timeline lets it go", .crashedPrimary.history(2),
-            memory: { $0.wasPrimary() }, fires: "recovery/behind-history", doing: [.releaseLeaderKey],
+            memory: { $0.wasPrimary() }, fires: "recovery/behind-history", doing: [.releaseLeaderLock],
             then: .begins(.start(.standby(.nobody)))),
         Row(
             "a promotion without a checkpoint yet shows in pg_control all the same",
@@ -168,8 +168,8 @@ import Testing
         let lease = Lease.held(until: .start + .seconds(8))
         var settings = ClusterSettings()
         func after(_ replies: [FailsafeReply], answered: Duration = .seconds(2)) -> Lease {
-            FailsafeAnswers(replies).prolonged(
-                lease, askedAt: .start, answeredAt: .start + answered, settings)
+            FailsafeResponses(replies).extendedLease(
+                lease, sentAt: .start, receivedAt: .start + answered, settings)
         }
         #expect(after([.accepted("beta")]) == .held(until: .start + .seconds(30)))
         #expect(after([]) == .held(until: .start + .seconds(30)))
@@ -179,7 +179,7 @@ import Testing
         #expect(after([.accepted("beta"), .silent("gamma")]) == lease)
         #expect(after([.accepted("beta"), .refused("gamma")]) == lease)
         #expect(after([.accepted("beta")], answered: .seconds(8)) == lease)
-        #expect(FailsafeAnswers([]).prolonged(.none, askedAt: .start, answeredAt: .start, settings) == .none)
+        #expect(FailsafeResponses([]).extendedLease(.none, sentAt: .start, receivedAt: .start, settings) == .none)
         settings.loopWait = .seconds(2)
         settings.retryTimeout = .seconds(3)
         #expect(after([.accepted("beta")]) == .held(until: .start + .seconds(13)), "time for another round, no more")
@@ -188,24 +188,24 @@ import Testing
     @Test func `a member agrees unless it leads, may be about to, or knows of another leader`() {
         func refusal(
             _ now: Observation, _ asker: MemberName = "alpha", taking: Bool = false,
-            memory change: (inout Memory) -> Void = { _ in }
+            memory change: (inout RuleMemory) -> Void = { _ in }
         ) -> FailsafeRefusal? {
-            var memory = Memory()
+            var memory = RuleMemory()
             change(&memory)
-            return Situation(now, memory).failsafeRefusal(to: asker, isTakingTheKey: taking)
+            return Situation(now, memory).failsafeRefusal(to: asker, isAcquiringLock: taking)
         }
         let blind = Observation.standby.failsafeOn.storeSilent
         #expect(refusal(blind) == nil)
         #expect(refusal(.standby.failsafeOn) == nil)
         #expect(refusal(Self.beta) == nil)
         #expect(refusal(.standby.server(.stopped).failsafeOn) == nil)
-        #expect(refusal(blind, taking: true) == .leadsItself)
-        #expect(refusal(blind, "beta") == .leadsItself)
-        #expect(refusal(blind.server(.primary())) == .leadsItself)
-        #expect(refusal(blind.server(.starting), memory: { $0.wasPrimary() }) == .leadsItself)
-        #expect(refusal(blind.busy(.promote)) == .leadsItself)
-        #expect(refusal(blind.lease(1)) == .leadsItself)
-        #expect(refusal(.standby.failsafeOn.ledBy("beta")) == .leadsItself)
+        #expect(refusal(blind, taking: true) == .selfIsLeader)
+        #expect(refusal(blind, "beta") == .selfIsLeader)
+        #expect(refusal(blind.server(.primary())) == .selfIsLeader)
+        #expect(refusal(blind.server(.starting), memory: { $0.wasPrimary() }) == .selfIsLeader)
+        #expect(refusal(blind.busy(.promote)) == .selfIsLeader)
+        #expect(refusal(blind.lease(1)) == .selfIsLeader)
+        #expect(refusal(.standby.failsafeOn.ledBy("beta")) == .selfIsLeader)
         #expect(refusal(blind.promised(to: "gamma")) == .otherLeader("gamma"))
         #expect(refusal(blind.promised(to: "gamma", for: 0)) == nil)
         #expect(refusal(blind.promised(to: "alpha")) == nil)
@@ -214,7 +214,7 @@ import Testing
         #expect(refusal(seen, "gamma") == nil)
         let longAgo = blind.with { $0.failsafe.lastLeader = .init(name: "gamma", at: .start - .seconds(30)) }
         #expect(refusal(longAgo) == nil)
-        #expect(FailsafeRefusal.leadsItself.text == "Running as a leader")
+        #expect(FailsafeRefusal.selfIsLeader.text == "Running as a leader")
     }
 
     @Test func `whom the store has forgotten leads with the address, role and slots that it told`() {
@@ -243,32 +243,32 @@ import Testing
 
     @Test func `everybody is asked whom the store might list`() {
         var map = FailsafeMap()
-        #expect(map.circle(of: "alpha") == nil)
-        map.read(["alpha": a, "beta": b])
-        #expect(map.circle(of: "alpha") == ["beta": b])
-        #expect(map.circle(of: "gamma") == nil)
-        map.wrote(["alpha": a, "beta": b, "gamma": g], .unknown(.noAnswer))
-        #expect(map.circle(of: "alpha") == ["beta": b, "gamma": g])
-        map.read(["alpha": a, "beta": b])
-        #expect(map.circle(of: "alpha") == ["beta": b, "gamma": g], "it may land yet")
-        map.wrote(["alpha": a], .written(nil))
-        #expect(map.circle(of: "alpha") == [:])
-        map.read(nil)
-        #expect(map.circle(of: "alpha") == nil)
+        #expect(map.peers(of: "alpha") == nil)
+        map.recordRead(["alpha": a, "beta": b])
+        #expect(map.peers(of: "alpha") == ["beta": b])
+        #expect(map.peers(of: "gamma") == nil)
+        map.recordWrite(["alpha": a, "beta": b, "gamma": g], .unknown(.noAnswer))
+        #expect(map.peers(of: "alpha") == ["beta": b, "gamma": g])
+        map.recordRead(["alpha": a, "beta": b])
+        #expect(map.peers(of: "alpha") == ["beta": b, "gamma": g], "it may land yet")
+        map.recordWrite(["alpha": a], .written(nil))
+        #expect(map.peers(of: "alpha") == [:])
+        map.recordRead(nil)
+        #expect(map.peers(of: "alpha") == nil)
     }
 
     @Test func `a map without ourselves that may have landed lets us ask nobody`() {
         var map = FailsafeMap()
-        map.wrote(["alpha": a, "beta": b], .unknown(.noAnswer))
-        #expect(map.circle(of: "alpha") == nil, "as long as the store may have no map, anybody may race")
+        map.recordWrite(["alpha": a, "beta": b], .unknown(.noAnswer))
+        #expect(map.peers(of: "alpha") == nil, "as long as the store may have no map, anybody may race")
     }
 
     @Test func `a member whose key has gone keeps its place for a ttl`() {
         var map = FailsafeMap()
         let members = [Member.primary("alpha"), .replica("beta")]
         func next(_ members: [Member], _ seconds: Int) -> Set<MemberName> {
-            let next = map.next(members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
-            map.wrote(next, .written(nil))
+            let next = map.nextMap(members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
+            map.recordWrite(next, .written(nil))
             return Set(next.keys)
         }
         #expect(next(members, 0) == ["alpha", "beta"])

@@ -26,17 +26,17 @@ import Testing
             then: .begins(.promote)),
         Row(
             "paused: a standby gives the key away", standby.paused, fires: "holding-the-lock/paused-standby",
-            doing: [.releaseLeaderKey], then: .settles(.releasedNotPrimary)),
+            doing: [.releaseLeaderLock], then: .settles(.releasedNotPrimary)),
         Row(
             "a standby that was tagged nofailover meanwhile gives it away", standby.tagged("nofailover"),
-            fires: "holding-the-lock/not-allowed", doing: [.releaseLeaderKey], then: .settles(.notAllowedToLead)),
+            fires: "holding-the-lock/not-allowed", doing: [.releaseLeaderLock], then: .settles(.notAllowedToLead)),
         Row(
             "a primary tagged nofailover goes on leading", .primary.tagged("nofailover"),
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "our promotion was just called off: somebody else shall try", standby,
-            memory: { $0.ended(.promote, .failed("pre_promote"), at: .start, settings: ClusterSettings()) },
-            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderKey], then: .settles(.backingOff)),
+            memory: { $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start, settings: ClusterSettings()) },
+            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderLock], then: .settles(.backingOff)),
         Row(
             "a primary without the watchdog that is required", .primary.with { $0.watchdogProblem = "gone" },
             fires: "holding-the-lock/primary-without-watchdog",
@@ -46,7 +46,7 @@ import Testing
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "a standby without it gives the key away", standby.with { $0.watchdogProblem = "gone" },
-            fires: "holding-the-lock/without-watchdog", doing: [.releaseLeaderKey],
+            fires: "holding-the-lock/without-watchdog", doing: [.releaseLeaderLock],
             then: .settles(.releasedWithoutWatchdog("gone"))),
     ]
 
@@ -55,15 +55,15 @@ import Testing
 
 @Suite("Following") struct FollowingTests {
     static let broken = Observation.standby.server(.standby(streaming: false))
-    static let withoutLog = broken.with { $0.streamObstacle = .logRemoved("segment 9") }
+    static let withoutLog = broken.with { $0.streamObstacle = .walRemoved("segment 9") }
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
     static let mayRemove: @Sendable (inout ClusterSettings) -> Void = {
         $0.removeDataDirectoryOnDivergedTimelines = true
     }
-    static func found(_ divergence: Divergence) -> @Sendable (inout Memory) -> Void { { $0.found(divergence) } }
+    static func found(_ divergence: Divergence) -> @Sendable (inout RuleMemory) -> Void { { $0.found(divergence) } }
     /// Timeline 2 was streamed while this one led.
-    static func streamed(_ leader: MemberName) -> @Sendable (inout Memory) -> Void {
-        { $0.streamed = Memory.Followed(leader: leader, timeline: Timeline(2)) }
+    static func streamed(_ leader: MemberName) -> @Sendable (inout RuleMemory) -> Void {
+        { $0.lastStreamed = RuleMemory.LeaderTimeline(leader: leader, timeline: Timeline(2)) }
     }
     static func onTimeline(_ own: UInt32, leader: UInt32, _ role: MemberRole = .primary) -> Observation {
         Observation.standby.server(.standby(timeline: own)).cluster { cluster in
@@ -86,7 +86,7 @@ import Testing
             fires: "following/change-upstream", then: .begins(.follow(.member("alpha"), restart: false))),
         Row(
             "a primary beside the leader is stopped, whomever it lets in", .primary.ledBy("beta").refusing,
-            fires: "following/second-primary", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "following/second-primary", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "its settings name another upstream: a reload is enough", .standby, world: { $0.upstream = .needsReload },
             fires: "following/change-upstream", then: .begins(.follow(.member("alpha"), restart: false))),
@@ -95,7 +95,7 @@ import Testing
             fires: "following/change-upstream", then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
             "it was told a moment ago: something overrules us, don't restart for ever", .standby,
-            memory: { $0.began(.follow(.member("alpha"), restart: true), at: .start - .seconds(5)) },
+            memory: { $0.recordJobStart(.follow(.member("alpha"), restart: true), at: .start - .seconds(5)) },
             world: { $0.upstream = .needsRestart }, fires: "following/streams",
             then: .settles(.following(leader: "alpha"))),
         Row(
@@ -121,10 +121,10 @@ import Testing
             fires: "following/change-upstream", then: .begins(.follow(.nobody, restart: false))),
         Row(
             "a second primary is stopped at once", .primary.ledBy("beta"), fires: "following/second-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "paused: a second primary is the operator's business", .primary.ledBy("beta").paused,
-            fires: "following/paused-primary", then: .settles(.leadingWithoutKeyWhilePaused)),
+            fires: "following/paused-primary", then: .settles(.primaryWithoutLockWhilePaused)),
 
         Row(
             "tagged replicatefrom a member that has not said where it is",
@@ -147,7 +147,7 @@ import Testing
         Row(
             "nor again at once", .standby.with { $0.missingSlots = ["l"] },
             memory: {
-                $0.ended(.copySlots(["l"], from: "alpha"), .failed("x"), at: .start, settings: ClusterSettings())
+                $0.recordJobEnd(.copySlots(["l"], from: "alpha"), .failed("x"), at: .start, settings: ClusterSettings())
             },
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
 
@@ -182,7 +182,7 @@ import Testing
         Row(
             "but nothing is streamed over ours when it is known to be another one",
             onTimeline(2, leader: 2, .replica).history(2, by: "alpha"),
-            memory: { $0.ownTimeline = .begun(Timeline(2)) }, world: { $0.upstream = .needsReload },
+            memory: { $0.ownTimeline = .created(Timeline(2)) }, world: { $0.upstream = .needsReload },
             fires: "following/not-ready-yet", then: .settles(.waitingForLeaderToPromote("alpha"))),
         Row(
             "it is the same timeline: stream", onTimeline(2, leader: 2), memory: found(.none),
@@ -190,7 +190,7 @@ import Testing
             then: .begins(.follow(.member("alpha"), restart: false))),
         Row(
             "it is another one: keep what we have until it is copied",
-            onTimeline(2, leader: 2).settings(mayRemove), memory: found(.needsCopy("forked")),
+            onTimeline(2, leader: 2).settings(mayRemove), memory: found(.needsReinit("forked")),
             world: { $0.upstream = .needsReload }, fires: "following/clone-diverged",
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
@@ -217,17 +217,17 @@ import Testing
             then: .settles(.notStreaming(leader: "alpha", .refused("wrong password")))),
         Row(
             "upstream has removed what comes next: the operator must copy anew", withoutLog, memory: found(.none),
-            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .logRemoved("segment 9")))),
+            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .walRemoved("segment 9")))),
         Row(
             "unless the data may be thrown away", withoutLog.settings(mayRemove), memory: found(.none),
             fires: "following/clone-without-log", then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "not in maintenance mode", withoutLog.settings(mayRemove).paused, memory: found(.none),
-            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .logRemoved("segment 9")))),
+            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .walRemoved("segment 9")))),
         Row(
             "nor because another upstream than the leader lacks it",
             withoutLog.settings(mayRemove).tagged("replicatefrom", "gamma"), memory: found(.none),
-            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .logRemoved("segment 9")))),
+            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .walRemoved("segment 9")))),
         Row(
             "nor while the archive has it", withoutLog.settings(mayRemove).server(.fromArchive), memory: found(.none),
             fires: "following/no-action", then: .settles(.following(leader: "alpha"))),
@@ -271,7 +271,7 @@ import Testing
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "it has another timeline of the leader's number: the operator must decide", broken.settings(rewinds),
-            memory: found(.needsCopy("forked")), fires: "following/needs-copy", then: .settles(.needsCopy("forked"))),
+            memory: found(.needsReinit("forked")), fires: "following/needs-copy", then: .settles(.needsReinit("forked"))),
         Row(
             "paused: nothing is compared, rewound or thrown away", broken.paused.settings(mayRemove),
             memory: found(.diverged), fires: "following/no-action", then: .settles(.following(leader: "alpha"))),
@@ -281,7 +281,7 @@ import Testing
 }
 
 extension LoginRefusal {
-    static let password = LoginRefusal(.login, "FATAL: password authentication failed for user \"postgres\"")
+    static let password = LoginRefusal(.credentials, "FATAL: password authentication failed for user \"postgres\"")
 }
 
 extension Observation {

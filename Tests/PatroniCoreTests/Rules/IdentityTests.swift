@@ -22,17 +22,17 @@ import Testing
             then: .halts(.foreignSystemIdentifier(own: .foreign, cluster: .ours))),
         Row(
             "paused: a leader with exchanged data gives up the old name", .primary.foreign.paused,
-            fires: "identity/foreign-paused-leader", doing: [.releaseLeaderKey],
+            fires: "identity/foreign-paused-leader", doing: [.releaseLeaderLock],
             then: .settles(.releasedForeignIdentifier)),
         Row(
             "paused: a stopped stranger is only told", .stoppedStandby.foreign.paused, fires: "identity/foreign-paused",
             then: .settles(.foreignWhilePaused(own: .foreign, cluster: .ours))),
         Row(
             "paused: a running stranger stays as it is", .primary.foreign.paused.unlocked,
-            fires: "leader-race/paused-foreign-primary", then: .settles(.leadingWithoutKeyWhilePaused)),
+            fires: "leader-race/paused-foreign-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "a primary names a cluster that has no name", .primary.unlocked.cluster { $0.initialize = .absent },
-            fires: "identity/name-the-cluster", doing: [.writeInitialize(.ours), .acquireLeaderKey],
+            fires: "identity/name-the-cluster", doing: [.writeInitialize(.ours), .acquireLeaderLock],
             then: .settles(.acquiredAsPrimary)),
         Row(
             "so does a stopped database, whatever it was",
@@ -48,12 +48,12 @@ import Testing
         Row(
             "one that this agent has started while the store was away is the cluster's first, as it would have been",
             newcomer.with { $0.lastClusterWithLeader = nil },
-            memory: { $0.began(.start(.standby(.nobody)), at: .start - .seconds(30)) },
-            fires: "identity/name-the-cluster", doing: [.writeInitialize(.ours), .acquireLeaderKey],
+            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start - .seconds(30)) },
+            fires: "identity/name-the-cluster", doing: [.writeInitialize(.ours), .acquireLeaderLock],
             then: .begins(.promote)),
         Row(
             "but one that has seen the cluster's leader does", newcomer, fires: "identity/name-the-cluster",
-            doing: [.writeInitialize(.ours), .acquireLeaderKey], then: .begins(.promote)),
+            doing: [.writeInitialize(.ours), .acquireLeaderLock], then: .begins(.promote)),
         Row(
             "paused: nobody is named, nobody is stopped", newcomer.paused.with { $0.lastClusterWithLeader = nil },
             fires: "leader-race/paused-standby", then: .settles(.notHealthiestWhilePaused)),
@@ -82,7 +82,7 @@ import Testing
         Row(
             "one of that number that another has begun is not ours",
             .primary.server(.primary(timeline: 2)).history(2, by: "beta"),
-            memory: { $0.ownTimeline = .begun(Timeline(2)) }, fires: "leader-repairs/history", doing: [.recordHistory],
+            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-repairs/history", doing: [.recordHistory],
             then: .settles(.leading)),
         Row(
             "timeline 1 needs no history", .primary, fires: "holding-the-lock/no-action", then: .settles(.leading)),

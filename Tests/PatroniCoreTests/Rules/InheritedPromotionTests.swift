@@ -24,43 +24,43 @@ import Testing
             "in maintenance mode a recorded request stands while this member holds the lock",
             requested.paused.asked(.failover(to: "alpha")), fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
-            "the standby is stopped before anything else", found, memory: { $0.formerAgentHasLed() },
+            "the standby is stopped before anything else", found, memory: { $0.recordInheritedLeadership() },
             fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
         Row(
-            "also while the store is away", found.storeSilent.noLease, memory: { $0.formerAgentHasLed() },
+            "also while the store is away", found.storeSilent.noLease, memory: { $0.recordInheritedLeadership() },
             fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
         Row(
             "also when it answers only later", found,
             memory: {
-                $0.formerAgentHasLed()
-                $0.look(at: found.server(.unresponsive("timeout")))
+                $0.recordInheritedLeadership()
+                $0.update(with: found.server(.unresponsive("timeout")))
             }, fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
         Row(
             "a server that has been stopped since is promoted", found,
             memory: {
-                $0.formerAgentHasLed()
-                $0.look(at: found.server(.stopped))
+                $0.recordInheritedLeadership()
+                $0.update(with: found.server(.stopped))
             }, fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
             "so is one that this agent has started before the store came back", found,
             memory: {
-                $0.look(at: found.storeSilent.server(.stopped))
-                $0.formerAgentHasLed()
+                $0.update(with: found.storeSilent.server(.stopped))
+                $0.recordInheritedLeadership()
             }, fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
-            "a primary goes on", .primary, memory: { $0.formerAgentHasLed() }, fires: "holding-the-lock/no-action",
+            "a primary goes on", .primary, memory: { $0.recordInheritedLeadership() }, fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
             "in maintenance mode the operator's failover goes on", found.paused.asked(.failover(to: "alpha")),
-            memory: { $0.formerAgentHasLed() }, fires: "holding-the-lock/promote", then: .begins(.promote)),
+            memory: { $0.recordInheritedLeadership() }, fires: "holding-the-lock/promote", then: .begins(.promote)),
     ]
 
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `the leader of a standby cluster is a standby by design`() {
-        var memory = Memory()
-        memory.formerAgentHasLed()
-        memory.look(at: Self.found.ofStandbyCluster)
+        var memory = RuleMemory()
+        memory.recordInheritedLeadership()
+        memory.update(with: Self.found.ofStandbyCluster)
         #expect(memory.mayInheritPromotion == false)
     }
 }

@@ -14,21 +14,21 @@ import Testing
     static let promoting = Observation.primary.server(.standby()).busy(
         .promote, for: .seconds(3600), isPastReturn: true)
     /// It was at `position` then, when it was last seen to move.
-    static func replayed(_ position: UInt64, secondsAgo: Int) -> (inout Memory) -> Void {
+    static func replayed(_ position: UInt64, secondsAgo: Int) -> (inout RuleMemory) -> Void {
         let then = promoting.server(.standby(at: position)).with { $0.now = .start - .seconds(secondsAgo) }
-        return { $0.look(at: then) }
+        return { $0.update(with: then) }
     }
 
     static let rows: [Row] = [
         Row(
             "the key is kept during a job", .primary.busy(.restart(startTimeout: nil)),
-            fires: "job-in-progress/keep-the-key", then: .settles(.keepingTheKey(during: .restart(startTimeout: nil)))),
+            fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .restart(startTimeout: nil)))),
         Row(
             "a standby's job goes on", .standby.busy(.follow(.member("alpha"), restart: true)),
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.follow(.member("alpha"), restart: true)))),
         Row(
             "the first start of a new replica is part of its making", .stoppedStandby.busy(.start(.standby(.nobody))),
-            memory: { $0.ended(.clone(from: .leader("alpha")), .succeeded, at: .start, settings: ClusterSettings()) },
+            memory: { $0.recordJobEnd(.clone(from: .leader("alpha")), .succeeded, at: .start, settings: ClusterSettings()) },
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.clone(from: .leader("alpha"))))),
         Row(
             "later starts follow a failure", .stoppedStandby.busy(.start(.standby(.nobody))),
@@ -36,7 +36,7 @@ import Testing
         Row(
             "a primary that starts in time is waited for", starting.busy(.start(.primary), for: .seconds(299)),
             memory: { $0.wasPrimary() }, fires: "job-in-progress/keep-the-key",
-            then: .settles(.keepingTheKey(during: .start(.primary)))),
+            then: .settles(.renewedLock(during: .start(.primary)))),
         Row(
             "a primary that takes too long to start gives way, when somebody can take over",
             starting.busy(.start(.primary), for: .seconds(301)), memory: { $0.wasPrimary() },
@@ -48,7 +48,7 @@ import Testing
         Row(
             "when nobody can take over, it may take its time", starting.busy(.start(.primary), for: .seconds(301)),
             memory: { $0.wasPrimary() }, world: { $0.peers = [.silent("beta"), .silent("gamma")] },
-            fires: "job-in-progress/keep-the-key", then: .settles(.keepingTheKey(during: .start(.primary)))),
+            fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .start(.primary)))),
         Row(
             "an operator's restart has the operator's limit",
             starting.busy(.restart(startTimeout: .seconds(60)), for: .seconds(100)),
@@ -63,34 +63,34 @@ import Testing
                 $0.wasPrimary()
                 $0.startingSince = .start - .seconds(5)
             }, fires: "job-in-progress/keep-the-key",
-            then: .settles(.keepingTheKey(during: .restart(startTimeout: .seconds(60))))),
+            then: .settles(.renewedLock(during: .restart(startTimeout: .seconds(60))))),
         Row(
             "paused: no time limit ends a start", starting.paused.busy(.start(.primary), for: .seconds(301)),
             memory: { $0.wasPrimary() }, fires: "job-in-progress/keep-the-key",
-            then: .settles(.keepingTheKey(during: .start(.primary)))),
+            then: .settles(.renewedLock(during: .start(.primary)))),
         Row(
             "a promotion replays for as long as it takes", promoting, memory: replayed(50, secondsAgo: 3600),
-            fires: "job-in-progress/keep-the-key", then: .settles(.keepingTheKey(during: .promote))),
+            fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .promote))),
         Row(
             "one that gets no further gives way, when somebody can take over", promoting,
             memory: replayed(100, secondsAgo: 60), fires: "job-in-progress/promotion-stands-still",
             doing: [.cancelJob], then: .begins(.demote(.immediate))),
         Row(
             "a single record may take a while", promoting, memory: replayed(100, secondsAgo: 59),
-            fires: "job-in-progress/keep-the-key", then: .settles(.keepingTheKey(during: .promote))),
+            fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .promote))),
         Row(
             "when nobody can take over, it goes on", promoting, memory: replayed(100, secondsAgo: 600),
             world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "job-in-progress/keep-the-key",
-            then: .settles(.keepingTheKey(during: .promote))),
+            then: .settles(.renewedLock(during: .promote))),
         Row(
             "somebody else leads: our promotion is called off", .standby.busy(.promote),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "even when PostgreSQL has been told of it", .standby.busy(.promote, isPastReturn: true),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "and in maintenance mode, while it is still a standby", .standby.paused.busy(.promote, isPastReturn: true),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "paused: a promotion that has come through is left alone",
             .primary.ledBy("beta").paused.busy(.promote, isPastReturn: true), fires: "job-in-progress/wait",
@@ -98,10 +98,10 @@ import Testing
         Row(
             "a promotion that has come through beside another leader is undone",
             .primary.ledBy("beta").busy(.promote, isPastReturn: true), fires: "job-in-progress/lost-the-key",
-            doing: [.cancelJob], then: .begins(.demote(.immediateWithoutKey))),
+            doing: [.cancelJob], then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the key is gone and no lease protects a promotion", .standby.unlocked.busy(.promote),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "with a good lease an old picture of the store stops no promotion",
             .standby.unlocked.lease(25).busy(.promote), fires: "job-in-progress/wait",
@@ -109,7 +109,7 @@ import Testing
         Row(
             "a primary is not restarted beside another leader",
             .crashedPrimary.ledBy("beta").busy(.restart(startTimeout: nil)), memory: { $0.wasPrimary() },
-            fires: "job-in-progress/look-again", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/look-again", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "a standby's restart does not depend on who leads", .standby.unlocked.busy(.restart(startTimeout: nil)),
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.restart(startTimeout: nil)))),
@@ -118,11 +118,11 @@ import Testing
             .primary.ledBy("beta").paused.busy(.restart(startTimeout: nil)), fires: "job-in-progress/wait",
             then: .settles(.jobInProgress(.restart(startTimeout: nil)))),
         Row(
-            "a demotion is never called off", .primary.ledBy("beta").busy(.demote(.immediateWithoutKey)),
-            fires: "job-in-progress/wait", then: .settles(.jobInProgress(.demote(.immediateWithoutKey)))),
+            "a demotion is never called off", .primary.ledBy("beta").busy(.demote(.immediateWithoutLock)),
+            fires: "job-in-progress/wait", then: .settles(.jobInProgress(.demote(.immediateWithoutLock)))),
         Row(
             "creating the cluster goes on, whoever leads", .primary.ledBy("beta").busy(.bootstrap),
-            memory: { $0.began(.bootstrap, at: .start) }, fires: "job-in-progress/wait",
+            memory: { $0.recordJobStart(.bootstrap, at: .start) }, fires: "job-in-progress/wait",
             then: .settles(.jobInProgress(.bootstrap))),
     ]
 

@@ -22,7 +22,7 @@ import Testing
         Row(
             "a renewal without an answer changes nothing while the lease is good", .primary.lease(15),
             world: { $0.renewal = .unknown(.noAnswer) }, fires: "keeping-the-leader-key/silent-but-valid",
-            then: .settles(.storeSilentLeaseValid(left: .seconds(15), .noAnswer))),
+            then: .settles(.dcsUnreachableLeaseValid(left: .seconds(15), .noAnswer))),
         Row(
             "a renewal without an answer stops a primary when its lease is about to end", .primary.lease(5),
             world: { $0.renewal = .unknown(.noAnswer) }, fires: "keeping-the-leader-key/demote",
@@ -34,19 +34,19 @@ import Testing
         Row(
             "somebody else has the key: stop at once, whatever the lease says", .primary.lease(20),
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the key is gone, nobody has it: look at the store again, the race decides", .primary,
             world: { $0.renewal = .lostTo(nil) }, fires: "keeping-the-leader-key/gone", then: .settles(.leaderKeyGone)),
         Row(
             "the same of a primary that doesn't answer: it is stopped", .primary.server(.unresponsive("timeout")),
             memory: { $0.wasPrimary() }, world: { $0.renewal = .lostTo(nil) }, fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a primary that does not answer is stopped too", .primary.server(.unresponsive("timeout")),
             memory: { $0.wasPrimary() }, world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "paused: a primary goes on without its key", .primary.paused, world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/paused", then: .settles(.continuingWhilePaused)),
@@ -82,11 +82,11 @@ import Testing
             "a running primary is stopped, its job comes to an end first",
             .primary.busy(.restart(startTimeout: nil)), world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob],
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a primary that is still starting must not come up", .primary.server(.starting),
             memory: { $0.wasPrimary() }, world: { $0.renewal = .lostTo("beta") },
-            fires: "keeping-the-leader-key/lost-while-starting", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "keeping-the-leader-key/lost-while-starting", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a standby that lost the key is not promoted", .primary.server(.standby()),
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/do-not-promote",
@@ -98,7 +98,7 @@ import Testing
         Row(
             "a demotion keeps the key until it hands it over",
             .primary.busy(.demote(.graceful(.switchover()))), fires: "keeping-the-leader-key/renew",
-            then: .settles(.keepingTheKey(during: .demote(.graceful(.switchover()))))),
+            then: .settles(.renewedLock(during: .demote(.graceful(.switchover()))))),
         Row(
             "a demotion that has begun to give the key away is not undone by a renewal",
             .primary.busy(.demote(.graceful(.switchover())), isPastReturn: true), fires: "job-in-progress/wait",
@@ -130,15 +130,15 @@ import Testing
     @Test func `a promotion that was called off starts no back-off`() {
         var world = World()
         world.renewal = .lostTo("beta")
-        let seen = Transcript.of(.primary.server(.standby()).busy(.promote), Memory(), world)
-        #expect(seen.turn.memory.noRaceUntil == nil)
+        let seen = Transcript.of(.primary.server(.standby()).busy(.promote), RuleMemory(), world)
+        #expect(seen.turn.memory.raceBackoffUntil == nil)
         #expect(seen.again == .zero)
     }
 }
 
 extension Observation {
     fileprivate var holdsKey: Bool {
-        if case .cluster(let cluster) = store { cluster.leader?.name == me } else { false }
+        if case .cluster(let cluster) = dcs { cluster.leader?.name == me } else { false }
     }
     /// No demotion under way that gives the key up.
     fileprivate var isUndisturbed: Bool {

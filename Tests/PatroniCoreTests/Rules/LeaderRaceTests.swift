@@ -16,15 +16,15 @@ import Testing
     static let rows: [Row] = [
         Row(
             "as far as anybody else: take the key and become primary", beta, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "nobody answers: whoever is left takes it", beta,
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "alone in the cluster: nobody is asked",
             beta.cluster { $0.members = [.replica("beta")] }.with { $0.lastClusterWithLeader = nil },
-            world: { $0.peers = [.primary("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey],
+            world: { $0.peers = [.primary("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
         Row(
             "members whose keys have expired are asked too", beta.cluster { $0.members = [.replica("beta")] },
@@ -33,10 +33,10 @@ import Testing
         Row(
             "somebody was faster: follow", beta, world: { $0.acquisition = .lostTo("gamma") },
             fires: "leader-race/lost",
-            doing: [.acquireLeaderKey], then: .settles(.lostRace)),
+            doing: [.acquireLeaderLock], then: .settles(.lostRace)),
         Row(
             "the store did not say: look again, promote nothing", beta, world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderKey], then: .settles(.raceUndecided(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.raceUndecided(.noAnswer))),
 
         // Positions
         Row(
@@ -48,7 +48,7 @@ import Testing
             beta,
             memory: { $0.unlockedSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101).with { $0.isReceiving = true }] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "who is ahead and receives nothing more stays ahead", beta,
             memory: { $0.unlockedSince = .start - .seconds(11) },
@@ -58,15 +58,15 @@ import Testing
             "a member tagged nofailover may be ahead",
             beta.cluster { cluster in cluster.change("gamma") { $0 = $0.tagged("nofailover") } },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "so may one without a working watchdog", beta,
             world: { $0.peers = [.standby("gamma", at: 101).with { $0.hasWatchdogFailed = true }] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "exactly maximum_lag_on_failover behind the last leader: still good",
             beta.cluster { $0.status.position = LSN(100 + 1_048_576) }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a byte more: that much loss is the operator's choice",
             beta.cluster { $0.status.position = LSN(101 + 1_048_576) }, fires: "leader-race/too-far-behind",
@@ -84,22 +84,22 @@ import Testing
         Row(
             "the recorded number, but another timeline: ours was begun without knowing of it",
             beta.history(2, by: "gamma").server(.standby(timeline: 2)),
-            memory: { $0.ownTimeline = .begun(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-race/older-timeline",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the recorded one is the one that we have begun", beta.history(2, by: "beta").server(.standby(timeline: 2)),
-            memory: { $0.ownTimeline = .begun(Timeline(2)) }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a timeline that this server has left as a primary, and somebody else has made the recorded one",
             beta.history(2, by: "gamma", "noon").server(.standby(timeline: 2)).begun(at: 50, "morning"),
-            memory: { $0.ownTimeline = .found(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .inherited(Timeline(2)) }, fires: "leader-race/older-timeline",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the same, made when ours was: this member had another name then",
             beta.history(2, by: "gamma", "noon").server(.standby(timeline: 2)).begun(at: 50, "noon"),
-            memory: { $0.ownTimeline = .found(Timeline(2)) }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            memory: { $0.ownTimeline = .inherited(Timeline(2)) }, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "the recorded number, but our history file says that ours began elsewhere: no memory is needed",
             beta.history(2).server(.standby(timeline: 2)).begun(at: 49), fires: "leader-race/older-timeline",
@@ -107,15 +107,15 @@ import Testing
         Row(
             "it began where the record says: it is the cluster's",
             beta.history(2).server(.standby(timeline: 2)).begun(at: 50), fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a primary on another timeline of the recorded number is the past",
             alpha.history(2).server(.primary(timeline: 2)).begun(at: 49), fires: "leader-race/older-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the longer log of an older timeline is not ahead", beta.history(2).server(.standby(timeline: 2)),
             world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 101, timeline: 1)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "but a primary of an older timeline that still runs must go first",
             beta.history(2).server(.standby(timeline: 2)), world: { $0.peers = [.primary("alpha")] },
@@ -123,10 +123,10 @@ import Testing
         Row(
             "an unknown one only when timelines count",
             beta.history(2).server(.standby(timeline: nil)).control { $0.timeline = nil },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an operator may insist on an older one", beta.history(2).asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "an unknown timeline, when timelines count",
@@ -140,7 +140,7 @@ import Testing
             fires: "leader-race/without-watchdog", then: .settles(.withoutWatchdog("gone"))),
         Row(
             "nor does a primary go on", beta.server(.primary()).with { $0.watchdogProblem = "gone" },
-            fires: "leader-race/primary-without-watchdog", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "leader-race/primary-without-watchdog", then: .begins(.demote(.immediateWithoutLock))),
 
         // Tags
         Row(
@@ -157,11 +157,11 @@ import Testing
             "priority does not count against more log",
             beta.server(.standby(at: 101)).cluster { cluster in
                 cluster.change("gamma") { $0 = $0.tagged("failover_priority", 5) }
-            }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "nor does the priority of the leader that has failed",
             beta.cluster { cluster in cluster.change("alpha") { $0 = $0.tagged("failover_priority", 5) } },
-            world: { $0.peers = [.standby("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey],
+            world: { $0.peers = [.standby("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
 
         // Primaries
@@ -170,26 +170,26 @@ import Testing
             fires: "leader-race/primary-alive", then: .settles(.primaryStillAlive("alpha"))),
         Row(
             "a running primary takes its key back", alpha, fires: "leader-race/won-as-primary",
-            doing: [.acquireLeaderKey],
+            doing: [.acquireLeaderLock],
             then: .settles(.acquiredAsPrimary)),
         Row(
             "even one tagged nofailover: it accepts writes already", alpha.tagged("nofailover"),
-            fires: "leader-race/running-primary", doing: [.acquireLeaderKey], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/running-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
         Row(
             "somebody was faster than a running primary", alpha, world: { $0.acquisition = .lostTo("beta") },
-            fires: "leader-race/lost-as-primary", doing: [.acquireLeaderKey],
-            then: .begins(.demote(.immediateWithoutKey))),
+            fires: "leader-race/lost-as-primary", doing: [.acquireLeaderLock],
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the store did not say, and no lease protects a running primary", alpha,
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "leader-race/undecided-primary",
-            doing: [.acquireLeaderKey], then: .begins(.demote(.offline))),
+            doing: [.acquireLeaderLock], then: .begins(.demote(.offline))),
         Row(
             "with a good lease there is time to ask again", alpha.lease(20),
             world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderKey], then: .settles(.raceUndecided(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.raceUndecided(.noAnswer))),
         Row(
             "a primary of an older timeline is the past", alpha.history(2), fires: "leader-race/older-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
 
         // The old primary still writes
         Row(
@@ -211,7 +211,7 @@ import Testing
             memory: {
                 $0.unlockedSince = .start - .seconds(20)
                 $0.earlierPosition = LSN(100)
-            }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an operator's candidate does not wait",
             beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) }
@@ -219,28 +219,28 @@ import Testing
             memory: {
                 $0.unlockedSince = .start - .seconds(20)
                 $0.earlierPosition = LSN(110)
-            }, fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            }, fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the window ends", beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
                 $0.unlockedSince = .start - .seconds(60)
                 $0.earlierPosition = LSN(110)
-            }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
 
         // Our own promotion has failed
         Row(
             "our promotion was called off: let others have their turn", beta,
             memory: {
-                $0.ended(.promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
+                $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
             },
             fires: "leader-race/backing-off", then: .settles(.backingOff)),
         Row(
             "nobody else took it: try again after a ttl", beta,
             memory: {
-                $0.ended(.promote, .failed("pre_promote"), at: .start - .seconds(30), settings: ClusterSettings())
+                $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start - .seconds(30), settings: ClusterSettings())
             },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
 
         // Maintenance mode
         Row(
@@ -248,14 +248,14 @@ import Testing
             then: .settles(.notHealthiestWhilePaused)),
         Row(
             "paused: a running primary takes its key back", alpha.paused, fires: "leader-race/won-as-primary",
-            doing: [.acquireLeaderKey], then: .settles(.acquiredAsPrimary)),
+            doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
         Row(
             "paused: one with exchanged data does not", alpha.foreign.paused,
             fires: "leader-race/paused-foreign-primary",
-            then: .settles(.leadingWithoutKeyWhilePaused)),
+            then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "paused: a primary that lost the race is not stopped", alpha.paused,
-            world: { $0.acquisition = .lostTo("beta") }, fires: "leader-race/lost", doing: [.acquireLeaderKey],
+            world: { $0.acquisition = .lostTo("beta") }, fires: "leader-race/lost", doing: [.acquireLeaderLock],
             then: .settles(.lostRace)),
         Row(
             "paused: a primary of an older timeline is not stopped, but does not get the key", alpha.paused.history(2),
@@ -267,6 +267,6 @@ import Testing
 
     @Test func `a primary that is demoted for its timeline although tagged nofailover is told so`() {
         let decisions = Transcript.of(Self.alpha.history(2).tagged("nofailover")).decisions
-        #expect(decisions.contains(.act(.begin(.demote(.immediateWithoutKey)), because: .demotedNotAllowed)))
+        #expect(decisions.contains(.act(.begin(.demote(.immediateWithoutLock)), because: .demotedNotAllowed)))
     }
 }

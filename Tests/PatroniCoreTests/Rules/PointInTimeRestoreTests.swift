@@ -10,7 +10,7 @@ import Testing
         Observation.standby.unlocked.server(.standby(timeline: 2, streaming: false)).begun(at: 50)
             .cluster { $0.status.position = LSN(9_000_100) }
             .with {
-                $0.ownBeginning?.reason = reason
+                $0.timelineOrigin?.reason = reason
                 $0.lastClusterWithLeader = nil
             }
     }
@@ -24,7 +24,7 @@ import Testing
     static let rows: [Row] = [
         Row(
             "the timeline began at a recovery target", restored("before 2026-12-17 03:14:00+00"),
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         refused("the timeline began with a plain promotion", restored("no recovery target specified")),
         refused("a leader has recorded the timeline", restored("before LSN 0/32").history(2)),
         refused(

@@ -32,22 +32,22 @@ import Testing
 
     @Test func `what is certain needs no second look`() {
         var basis = RaceBasis(cluster(100))
-        #expect(basis.isDoubtful)
-        basis.nobodyHasLed()
-        #expect(!basis.isDoubtful)
+        #expect(basis.needsVerification)
+        basis.recordNoInterveningLeader()
+        #expect(!basis.needsVerification)
         #expect(basis.change(in: cluster(101)) == nil)
         #expect(basis.sync == cluster(100).sync)
-        basis.syncIsOurs()
+        basis.recordOwnSyncWrite()
         #expect(basis.sync == nil)
     }
 
     @Test func `a race can end when the store has said since that the key is ours`() {
         var basis = RaceBasis(cluster(100))
         for leader in [nil, "beta"] as [MemberName?] {
-            basis.look(at: cluster(100, leader: leader), me: "alpha")
+            basis.observe(cluster(100, leader: leader), me: "alpha")
             #expect(!basis.canEnd)
         }
-        basis.look(at: cluster(100, leader: "alpha"), me: "alpha")
+        basis.observe(cluster(100, leader: "alpha"), me: "alpha")
         #expect(basis.canEnd)
     }
 }

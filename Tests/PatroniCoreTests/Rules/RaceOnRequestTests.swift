@@ -16,7 +16,7 @@ import Testing
         Row(
             "we are the candidate: no comparison", beta.asked(.switchover(to: "beta")),
             world: { $0.peers = [.standby("gamma", at: 500)] }, fires: "leader-race/we-are-the-candidate",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "somebody has led a newer timeline since the switchover was asked for",
             beta.cluster { $0.history = RaceBasisTests.history(1) }.asked(.switchover(to: "beta")),
@@ -25,12 +25,12 @@ import Testing
         Row(
             "a manual failover may go back to an older one",
             beta.cluster { $0.history = RaceBasisTests.history(1) }.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "paused: the candidate is promoted too, and the request stays until it is through",
             beta.paused.asked(.switchover(to: "beta")), fires: "leader-race/we-are-the-candidate",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "paused: a candidate for later waits", beta.paused.asked(.switchover(to: "beta", at: later)),
             fires: "leader-race/paused-standby", then: .settles(.notHealthiestWhilePaused)),
@@ -48,15 +48,15 @@ import Testing
         Row(
             "the candidate does not answer: an ordinary race", beta.asked(.switchover(to: "gamma")),
             world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "the candidate answers but does not come for a whole ttl", beta.asked(.switchover(to: "gamma")),
             memory: { $0.unlockedSince = .start - .seconds(30) }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "a switchover forgives the lag",
             beta.cluster { $0.status.position = LSN(9_000_000) }.asked(.switchover()), fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "one that is planned for later does not",
             beta.cluster { $0.status.position = LSN(9_000_000) }.asked(.switchover(at: later)),
@@ -64,15 +64,15 @@ import Testing
         Row(
             "the leader dies before the planned switchover: an ordinary race",
             beta.asked(.switchover(to: "gamma", at: later)), fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "the leader that let go is ahead, and does not count", beta.asked(.switchover()),
             world: { $0.peers = [.standby("alpha", at: 120)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "it still looks like a primary, and does not count either", beta.asked(.switchover()),
             world: { $0.peers = [.primary("alpha", at: 120)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "who let go waits for others", alpha.asked(.switchover()), fires: "leader-race/former-leader-waits",
             then: .settles(.yieldingTo("beta"))),
@@ -83,7 +83,7 @@ import Testing
         Row(
             "nobody else can: it takes the key back", alpha.asked(.switchover()),
             world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
+            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }

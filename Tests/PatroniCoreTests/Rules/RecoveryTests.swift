@@ -9,8 +9,8 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Recovery") struct RecoveryTests {
-    static let failedStart: @Sendable (inout Memory) -> Void = {
-        $0.ended(.start(.primary), .failed("could not bind"), at: .start - .seconds(2), settings: ClusterSettings())
+    static let failedStart: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(.start(.primary), .failed("could not bind"), at: .start - .seconds(2), settings: ClusterSettings())
     }
 
     static let rows: [Row] = [
@@ -23,7 +23,7 @@ import Testing
             then: .begins(.start(.primary))),
         Row(
             "not when the history names a newer timeline: somebody else led since", .crashedPrimary.history(2),
-            memory: { $0.wasPrimary() }, fires: "recovery/leader-starts-as-standby", doing: [.releaseLeaderKey],
+            memory: { $0.wasPrimary() }, fires: "recovery/leader-starts-as-standby", doing: [.releaseLeaderLock],
             then: .begins(.start(.standby(.nobody)))),
         Row(
             "a leader that was a standby starts as one, and is promoted then",
@@ -39,7 +39,7 @@ import Testing
             fires: "recovery/restart-the-primary", then: .begins(.start(.primary))),
         Row(
             "a leader that failed to start gives the key away", .crashedPrimary, memory: failedStart,
-            fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderKey],
+            fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderLock],
             then: .settles(.releasedAfterFailedStart)),
         Row(
             "a standby that failed to start is not started again at once", .stoppedStandby, memory: failedStart,
@@ -47,13 +47,13 @@ import Testing
         Row(
             "after a while it is", .stoppedStandby,
             memory: {
-                $0.ended(
+                $0.recordJobEnd(
                     .start(.standby(.nobody)), .failed("x"), at: .start - .seconds(10), settings: ClusterSettings())
             }, fires: "recovery/compare",
             then: .begins(.checkDivergence(from: "alpha"))),
         Row(
             "paused: a stopped leader gives the key away", .crashedPrimary.paused, memory: { $0.wasPrimary() },
-            fires: "recovery/paused-leader", doing: [.releaseLeaderKey], then: .settles(.releasedNotRunning)),
+            fires: "recovery/paused-leader", doing: [.releaseLeaderLock], then: .settles(.releasedNotRunning)),
         Row(
             "paused: demote-cluster had begun before: it goes on with the key",
             .crashedPrimary.paused.ofStandbyCluster,
@@ -67,19 +67,19 @@ import Testing
             .crashedPrimary.ledBy("beta").paused,
             memory: {
                 $0.wasDemoted()
-                $0.ended(
+                $0.recordJobEnd(
                     .checkDivergence(from: "beta"), .divergence(.none), at: .start, settings: ClusterSettings())
             }, fires: "recovery/start", then: .begins(.start(.standby(.member("beta"))))),
         Row(
             "paused: a copy that an operator has asked for is started", .stoppedStandby.paused,
             memory: {
-                $0.ended(.reinitializeFromLeader("alpha"), .succeeded, at: .start, settings: ClusterSettings())
+                $0.recordJobEnd(.reinitializeFromLeader("alpha"), .succeeded, at: .start, settings: ClusterSettings())
             }, fires: "recovery/start", then: .begins(.start(.standby(.member("alpha"))))),
         Row(
             "paused: but only once", .stoppedStandby.paused,
             memory: {
-                $0.ended(.reinitializeFromLeader("alpha"), .succeeded, at: .start, settings: ClusterSettings())
-                $0.ended(.start(.standby(.member("alpha"))), .failed("x"), at: .start, settings: ClusterSettings())
+                $0.recordJobEnd(.reinitializeFromLeader("alpha"), .succeeded, at: .start, settings: ClusterSettings())
+                $0.recordJobEnd(.start(.standby(.member("alpha"))), .failed("x"), at: .start, settings: ClusterSettings())
             }, fires: "recovery/paused", then: .settles(.notRunningWhilePaused)),
         Row(
             "nobody leads: come up readable, and receive what the last leader can still send", .stoppedStandby.unlocked,
@@ -113,10 +113,10 @@ import Testing
     static let mayRemove: @Sendable (inout ClusterSettings) -> Void = {
         $0.removeDataDirectoryOnDivergedTimelines = true
     }
-    static func found(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout Memory) -> Void {
+    static func found(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleMemory) -> Void {
         {
             $0.wasDemoted(secondsAgo: 20)
-            $0.ended(
+            $0.recordJobEnd(
                 .checkDivergence(from: "beta"), .divergence(divergence), at: .start - .seconds(secondsAgo),
                 settings: ClusterSettings())
         }
@@ -192,24 +192,24 @@ import Testing
             then: .begins(.reinitialize(from: .leader("beta")))),
         Row(
             "the leader has another timeline of our number: neither rewound nor started", former.settings(rewinds),
-            memory: found(.needsCopy("forked")), fires: "recovery/needs-copy", then: .settles(.needsCopy("forked"))),
+            memory: found(.needsReinit("forked")), fires: "recovery/needs-copy", then: .settles(.needsReinit("forked"))),
         Row(
             "another timeline of our number, which may be thrown away",
             former.settings {
                 rewinds(&$0)
                 mayRemove(&$0)
-            }, memory: found(.needsCopy("forked")), fires: "recovery/clone-diverged",
+            }, memory: found(.needsReinit("forked")), fires: "recovery/clone-diverged",
             then: .begins(.reinitialize(from: .leader("beta")))),
         Row(
             "after a ttl it is asked again: the leader may be another one", former,
-            memory: found(.needsCopy("forked"), secondsAgo: 30), fires: "recovery/compare",
+            memory: found(.needsReinit("forked"), secondsAgo: 30), fires: "recovery/compare",
             then: .begins(.checkDivergence(from: "beta"))),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `another leader is another comparison`() {
-        var memory = Memory()
+        var memory = RuleMemory()
         Self.found(.none)(&memory)
         let first = Transcript.of(Self.former, memory)
         #expect(first.turn.memory.divergence == .none)

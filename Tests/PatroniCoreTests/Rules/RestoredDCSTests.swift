@@ -32,14 +32,14 @@ extension Observation {
     private static let leaderRows: [Row] = [
         Row(
             "the primary takes its lock back", replaced.restored(), fires: "restored-dcs/reclaim",
-            doing: [.reclaimLeaderKey, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+            doing: [.reclaimLeaderLock, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
         Row(
             "but not after its lease", replaced.restored { $0.reclaimDeadline = .start },
             fires: "following/second-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "and not from a member that has acquired it since", replaced.restored { $0.staleLeader = "gamma" },
-            fires: "following/second-primary", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "following/second-primary", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a leader that still has its lock repairs its keys", .primary.restored(), fires: "restored-dcs/repair",
             doing: [.repairRestoredKeys], then: .settles(.leading)),
@@ -67,12 +67,12 @@ extension Observation {
             then: .settles(.unconfirmedAfterRestore(["alpha", "gamma"]))),
         Row(
             "unless it has all WAL of the synchronous standby", election.restored(),
-            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderKey, .repairRestoredKeys],
+            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .repairRestoredKeys],
             then: .settles(.repairingRestoredKeys)),
         Row(
             "or an operator chooses it", election.restored().asked(.failover(to: "beta")),
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/we-are-the-candidate",
-            doing: [.acquireLeaderKey, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+            doing: [.acquireLeaderLock, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
         Row(
             "an agent that started after the restore finds a timeline that the DCS lacks",
             election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/unrecorded-timeline",
@@ -82,19 +82,19 @@ extension Observation {
     private static let lockRows: [Row] = [
         Row(
             "a replica releases the lock that a restore has given it", holder.restored(),
-            fires: "unverified-lock/restored", doing: [.releaseLeaderKey], then: .settles(.releasedRestoredLock)),
+            fires: "unverified-lock/restored", doing: [.releaseLeaderLock], then: .settles(.releasedRestoredLock)),
         Row(
             "a lock that it has not won does not make it a second primary", holder,
             world: { $0.peers = [.primary("alpha")] }, fires: "unverified-lock/not-eligible",
-            doing: [.releaseLeaderKey],
+            doing: [.releaseLeaderLock],
             then: .settles(.releasedUnverifiedLock(.primaryElsewhere("alpha")))),
         Row(
             "nor the leader while a member outside /sync has a newer timeline", holder.listing("beta", "alpha"),
-            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderKey],
+            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
             then: .settles(.releasedUnverifiedLock(.behind("gamma", ByteCount(100))))),
         Row(
             "a stopped former primary is not restarted after it was replaced", .crashedPrimary.noLease,
-            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderKey],
+            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
             then: .settles(.releasedUnverifiedLock(.olderTimeline(Timeline(1))))),
         Row("if no member is ahead, it is promoted", holder, fires: "unverified-lock/ask", then: .begins(.promote)),
     ]

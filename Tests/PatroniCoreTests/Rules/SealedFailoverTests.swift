@@ -12,12 +12,12 @@ extension Observation {
         standby.settings { $0.synchronousMode = .quorum }.cluster { cluster in
             cluster.sync = SyncState(leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion(5))
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingNotice() }
+                cluster.change(name) { $0.sealing = SealingStatus() }
             }
-            cluster.change("gamma") { $0.sealing?.missed = "alpha" }
+            cluster.change("gamma") { $0.sealing?.unreachableLeader = "alpha" }
         }.with { now in
-            now.sealing.missed = "alpha"
-            now.sealing.isMissedByAll = true
+            now.sealing.unreachableLeader = "alpha"
+            now.sealing.isUnreachableForAll = true
             now.sealing.maySeal = true
         }
     }
@@ -29,7 +29,7 @@ extension Observation {
         deserted.sealing { view in
             view.seal = .against
             view.isSealed = true
-        }.gamma { $0.sealing?.sealed = KeyVersion(5) }
+        }.gamma { $0.sealing?.sealedVersion = KeyVersion(5) }
     }
 
     fileprivate func gamma(_ change: (inout Member) -> Void) -> Observation {
@@ -48,10 +48,10 @@ extension Observation {
         primary.settings { $0.synchronousMode = .quorum }.cluster { cluster in
             cluster.sync = SyncState(leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion(5))
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingNotice() }
+                cluster.change(name) { $0.sealing = SealingStatus() }
             }
-            for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0.sealing?.missed = "alpha" } }
-        }.sealing { $0.isHeard = false }
+            for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0.sealing?.unreachableLeader = "alpha" } }
+        }.sealing { $0.isReachableByAnyMember = false }
     }
 }
 
@@ -63,41 +63,41 @@ extension Seal {
     static let rows: [Row] = [
         Row(
             "the leader can't be heard and writes /sync: it lives", .deserted.sealing { $0.maySeal = false },
-            fires: "sealed-failover/leader-shows-itself", then: .settles(.leaderMissed("alpha"))),
+            fires: "sealed-failover/leader-shows-itself", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma may say in a moment that it misses the leader, too",
-            .deserted.gamma { $0.sealing?.missed = nil }.sealing { $0.isMissedByAll = false },
-            fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderMissed("alpha"))),
+            .deserted.gamma { $0.sealing?.unreachableLeader = nil }.sealing { $0.isUnreachableForAll = false },
+            fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has not said that it misses the leader: it is asked",
-            .deserted.gamma { $0.sealing?.missed = nil },
+            .deserted.gamma { $0.sealing?.unreachableLeader = nil },
             fires: "sealed-failover/ask-who-hears-it", doing: [.seal(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
-            "gamma still hears the leader", .deserted.gamma { $0.sealing?.missed = nil },
+            "gamma still hears the leader", .deserted.gamma { $0.sealing?.unreachableLeader = nil },
             world: { $0.hearing = ["gamma"] },
-            fires: "sealed-failover/heard-by-another", then: .settles(.leaderHeard("alpha", by: "gamma"))),
+            fires: "sealed-failover/heard-by-another", then: .settles(.leaderReachable("alpha", by: "gamma"))),
         Row(
             "no commit waits for this standby",
             .deserted.cluster { $0.sync.standbys = ["gamma"] },
-            fires: "sealed-failover/not-synchronous", then: .settles(.leaderMissed("alpha"))),
+            fires: "sealed-failover/not-synchronous", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has replaced the leader in /sync, and the leader key is still alpha's",
             .sealed.cluster {
                 $0.sync = SyncState(leader: "gamma", quorum: 0, standbys: [], version: KeyVersion(6))
             },
-            fires: "sealed-failover/replaced-by-another", then: .settles(.leavesTakeover(to: "gamma"))),
+            fires: "sealed-failover/replaced-by-another", then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
             "nobody hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.seal(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
             "enough have sealed, and then maintenance has begun", .sealed.settings { $0.isPaused = true },
-            fires: "sealed-failover/maintenance", then: .settles(.leaderMissed("alpha"))),
+            fires: "sealed-failover/maintenance", then: .settles(.leaderUnreachable("alpha"))),
         Row(
-            "gamma has not sealed yet", .sealed.gamma { $0.sealing?.sealed = nil },
+            "gamma has not sealed yet", .sealed.gamma { $0.sealing?.sealedVersion = nil },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
-            "gamma has sealed on an older version", .sealed.gamma { $0.sealing?.sealed = KeyVersion(4) },
+            "gamma has sealed on an older version", .sealed.gamma { $0.sealing?.sealedVersion = KeyVersion(4) },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
             "beta may not lead", .sealed.with { $0.tags.values["nofailover"] = true },
@@ -106,7 +106,7 @@ extension Seal {
             "beta lacks the watchdog that is required", .sealed.with { $0.watchdogProblem = "no device" },
             fires: "sealed-failover/without-watchdog", then: .settles(.withoutWatchdog("no device"))),
         Row(
-            "beta's promotion was just called off", .sealed, memory: { $0.noRaceUntil = .start + .seconds(10) },
+            "beta's promotion was just called off", .sealed, memory: { $0.raceBackoffUntil = .start + .seconds(10) },
             fires: "sealed-failover/backing-off", then: .settles(.backingOff)),
         Row(
             "the recorded timeline is newer than ours",
@@ -120,10 +120,10 @@ extension Seal {
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(3)))),
         Row(
             "gamma has more", .sealed.gamma { $0.position = LSN(200) }, fires: "sealed-failover/another-is-ahead",
-            then: .settles(.leavesTakeover(to: "gamma"))),
+            then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
             "gamma has the same and a higher priority", .sealed.gamma { $0.tags.values["failover_priority"] = 5 },
-            fires: "sealed-failover/another-is-ahead", then: .settles(.leavesTakeover(to: "gamma"))),
+            fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
             "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over", doing: [.takeOver],
             then: .begins(.promote)),
@@ -146,7 +146,7 @@ extension Seal {
         Row(
             "another member has taken over in /sync",
             .unheard.cluster { $0.sync = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6)) }
-                .with { $0.sealing.isHeard = true },
+                .with { $0.sealing.isReachableByAnyMember = true },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
             "it has taken over, has lost the key again, and synchronous mode has ended", .replaced(.off),
@@ -156,7 +156,7 @@ extension Seal {
             .replaced(.on).server(.unresponsive("timeout")), memory: { $0.wasPrimary() },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
-            "one standby alone can't lead without the leader", .unheard.gamma { $0.sealing?.missed = nil },
+            "one standby alone can't lead without the leader", .unheard.gamma { $0.sealing?.unreachableLeader = nil },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
     ]
 
@@ -175,9 +175,9 @@ extension Seal {
 
     @Test func `who has sealed streams from nobody until there is a newer sync`() {
         let sealed = Observation.sealed
-        #expect(Situation(sealed, Memory()).followTarget == .nobody)
+        #expect(Situation(sealed, RuleMemory()).followTarget == .nobody)
         let newer = sealed.cluster { $0.sync.version = KeyVersion(6) }
-        #expect(Situation(newer, Memory()).followTarget == .member("alpha"))
+        #expect(Situation(newer, RuleMemory()).followTarget == .member("alpha"))
     }
 
     @Test func `a seal survives on disk, and only its own member's`() {
@@ -196,137 +196,137 @@ extension Seal {
     /// It has written `/sync`, beta has answered, and since then heartbeats carry the version.
     private func exposed(_ sync: SyncState = quorum, answered names: [MemberName] = ["beta"]) -> WriteAllowance {
         var allowance = WriteAllowance(.sync)
-        allowance.wrote(TakeoverList(sync), .written(sync.version), answered: .start)
-        #expect(allowance.carried(at: .start, by: "alpha") == nil, "nobody has answered yet")
-        for name in names { allowance.promised(by: name, for: .seconds(2), sent: .start) }
-        #expect(allowance.carried(at: after(10), by: "alpha") == sync.version)
+        allowance.recordWrite(TakeoverList(sync), .written(sync.version), receivedAt: .start)
+        #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil, "nobody has answered yet")
+        for name in names { allowance.recordPromise(by: name, for: .seconds(2), sent: .start) }
+        #expect(allowance.beginHeartbeatRound(at: after(10), by: "alpha") == sync.version)
         return allowance
     }
 
     private func seen(_ sync: SyncState, mayInherit: Bool = true, isPrimary: Bool = true) -> WriteAllowance {
         var allowance = WriteAllowance(.sync)
-        allowance.look(
-            at: TakeoverList(sync), asked: .start, answered: .start, by: "alpha", isPrimary: isPrimary,
+        allowance.observe(
+            TakeoverList(sync), requestedAt: .start, receivedAt: .start, by: "alpha", isPrimary: isPrimary,
             mayInherit: mayInherit)
         return allowance
     }
 
     @Test func `a new agent counts nothing before it has written sync`() {
         var allowance = seen(Self.quorum)
-        allowance.promised(by: "beta", for: .seconds(2), sent: .start)
-        #expect(allowance.step(at: .start, "alpha") == .hold)
-        allowance.wrote(TakeoverList(Self.quorum), .written(KeyVersion(6)), answered: after(10))
-        #expect(allowance.step(at: after(20), "alpha") == .goOn)
+        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
+        #expect(allowance.step(at: .start, "alpha") == .suspend)
+        allowance.recordWrite(TakeoverList(Self.quorum), .written(KeyVersion(6)), receivedAt: after(10))
+        #expect(allowance.step(at: after(20), "alpha") == .allowWrites)
     }
 
     @Test func `it holds nothing where its predecessor can't have sent heartbeats`() {
-        #expect(seen(Self.quorum, mayInherit: false).end(of: "alpha") == nil)
-        #expect(seen(.none).end(of: "alpha") == nil)
-        #expect(seen(SyncState(leader: "beta", standbys: [])).end(of: "alpha") == nil)
+        #expect(seen(Self.quorum, mayInherit: false).writeDeadline(for: "alpha") == nil)
+        #expect(seen(.none).writeDeadline(for: "alpha") == nil)
+        #expect(seen(SyncState(leader: "beta", standbys: [])).writeDeadline(for: "alpha") == nil)
     }
 
     @Test func `nobody can take over before a heartbeat has carried the version`() {
         var allowance = WriteAllowance(.sync)
-        allowance.wrote(TakeoverList(Self.quorum), .written(KeyVersion(5)), answered: .start)
-        #expect(allowance.carried(at: .start, by: "alpha") == nil)
-        #expect(allowance.end(of: "alpha") == nil)
-        allowance.promised(by: "beta", for: .seconds(2), sent: .start)
+        allowance.recordWrite(TakeoverList(Self.quorum), .written(KeyVersion(5)), receivedAt: .start)
+        #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil)
+        #expect(allowance.writeDeadline(for: "alpha") == nil)
+        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
         // A promise that is over is none.
-        #expect(allowance.carried(at: after(2000), by: "alpha") == nil)
+        #expect(allowance.beginHeartbeatRound(at: after(2000), by: "alpha") == nil)
         #expect(!allowance.isExposed)
     }
 
     @Test func `it ends two seconds after the first heartbeat when nobody answers`() {
         let allowance = exposed()
-        #expect(allowance.end(of: "alpha") == after(2010))
-        #expect(allowance.step(at: after(500), "alpha") == .goOn)
-        #expect(allowance.step(at: after(1100), "alpha") == .prove)
-        #expect(allowance.step(at: after(1710), "alpha") == .hold)
+        #expect(allowance.writeDeadline(for: "alpha") == after(2010))
+        #expect(allowance.step(at: after(500), "alpha") == .allowWrites)
+        #expect(allowance.step(at: after(1100), "alpha") == .rewriteList)
+        #expect(allowance.step(at: after(1710), "alpha") == .suspend)
     }
 
     @Test func `a promise counts from before the heartbeat was sent`() {
         var allowance = exposed()
-        allowance.promised(by: "beta", for: .seconds(2), sent: after(1000))
-        #expect(allowance.end(of: "alpha") == after(3000))
+        allowance.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
+        #expect(allowance.writeDeadline(for: "alpha") == after(3000))
     }
 
     @Test func `as many must have promised as every commit waits for`() {
         var both = exposed(
             SyncState(leader: "alpha", quorum: 0, standbys: ["beta", "gamma"], version: KeyVersion(5)),
             answered: ["beta", "gamma"])
-        both.promised(by: "beta", for: .seconds(2), sent: after(1000))
-        #expect(both.end(of: "alpha") == after(2010))
-        both.promised(by: "Gamma", for: .seconds(2), sent: after(500))
-        #expect(both.end(of: "alpha") == after(2500))
+        both.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
+        #expect(both.writeDeadline(for: "alpha") == after(2010))
+        both.recordPromise(by: "Gamma", for: .seconds(2), sent: after(500))
+        #expect(both.writeDeadline(for: "alpha") == after(2500))
     }
 
     @Test func `somebody who isn't synchronous counts for nothing`() {
         var allowance = exposed()
-        allowance.promised(by: "delta", for: .seconds(2), sent: after(1000))
-        #expect(allowance.end(of: "alpha") == after(2010))
+        allowance.recordPromise(by: "delta", for: .seconds(2), sent: after(1000))
+        #expect(allowance.writeDeadline(for: "alpha") == after(2010))
     }
 
     @Test func `only a write that was confirmed ends the danger`() {
         var allowance = exposed()
         let lone = SyncState(leader: "alpha", quorum: 0, standbys: ["gamma"])
-        allowance.wrote(TakeoverList(lone), .unknown(.noAnswer), answered: after(500))
-        allowance.wrote(TakeoverList(lone), .conflict, answered: after(500))
-        allowance.wrote(TakeoverList(Self.quorum), .written(Self.quorum.version), answered: after(500))
-        #expect(allowance.end(of: "alpha") == after(2010))
-        allowance.wrote(TakeoverList(lone), .written(KeyVersion(6)), answered: after(1000))
-        #expect(allowance.end(of: "alpha") == nil)
+        allowance.recordWrite(TakeoverList(lone), .unknown(.noAnswer), receivedAt: after(500))
+        allowance.recordWrite(TakeoverList(lone), .conflict, receivedAt: after(500))
+        allowance.recordWrite(TakeoverList(Self.quorum), .written(Self.quorum.version), receivedAt: after(500))
+        #expect(allowance.writeDeadline(for: "alpha") == after(2010))
+        allowance.recordWrite(TakeoverList(lone), .written(KeyVersion(6)), receivedAt: after(1000))
+        #expect(allowance.writeDeadline(for: "alpha") == nil)
         // What was asked before is older than the answer.
-        allowance.look(
-            at: TakeoverList(Self.quorum), asked: after(900), answered: after(900), by: "alpha", isPrimary: true,
+        allowance.observe(
+            TakeoverList(Self.quorum), requestedAt: after(900), receivedAt: after(900), by: "alpha", isPrimary: true,
             mayInherit: true)
         #expect(allowance.list.version == KeyVersion(6))
     }
 
     @Test func `without synchronous standbys nobody can take over`() {
         var allowance = WriteAllowance(.sync)
-        allowance.wrote(
-            TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(6)), answered: .start)
-        allowance.promised(by: "beta", for: .seconds(2), sent: .start)
-        #expect(allowance.carried(at: .start, by: "alpha") == nil)
-        #expect(allowance.end(of: "alpha") == nil)
+        allowance.recordWrite(
+            TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(6)), receivedAt: .start)
+        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
+        #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil)
+        #expect(allowance.writeDeadline(for: "alpha") == nil)
     }
 
     @Test func `who is replaced may write nothing more`() {
         var allowance = exposed()
-        allowance.promised(by: "gamma", for: .seconds(2), sent: after(1000))
+        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(1000))
         let other = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6))
-        allowance.look(
-            at: TakeoverList(other), asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true,
+        allowance.observe(
+            TakeoverList(other), requestedAt: after(1000), receivedAt: after(1000), by: "alpha", isPrimary: true,
             mayInherit: true)
-        #expect(allowance.step(at: after(1000), "alpha") == .hold)
+        #expect(allowance.step(at: after(1000), "alpha") == .suspend)
         // As a standby it starts anew.
-        allowance.look(
-            at: TakeoverList(other), asked: after(2000), answered: after(2000), by: "alpha", isPrimary: false,
+        allowance.observe(
+            TakeoverList(other), requestedAt: after(2000), receivedAt: after(2000), by: "alpha", isPrimary: false,
             mayInherit: true)
-        #expect(allowance.end(of: "alpha") == nil)
+        #expect(allowance.writeDeadline(for: "alpha") == nil)
     }
 
     /// A successor could have done it, when commits wait for nobody any more.
     @Test func `when sync is gone only the leader key tells that nobody has taken over`() {
         var allowance = exposed()
-        allowance.look(
-            at: TakeoverList(.none), asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true,
+        allowance.observe(
+            TakeoverList(.none), requestedAt: after(1000), receivedAt: after(1000), by: "alpha", isPrimary: true,
             mayInherit: true)
-        #expect(allowance.step(at: after(1000), "alpha") == .hold)
-        allowance.leaderKeyWasOurs(at: after(1000))
-        #expect(allowance.step(at: after(1100), "alpha") == .hold)
-        allowance.leaderKeyWasOurs(at: after(1200))
-        #expect(allowance.step(at: after(1300), "alpha") == .goOn)
+        #expect(allowance.step(at: after(1000), "alpha") == .suspend)
+        allowance.recordLockHeld(at: after(1000))
+        #expect(allowance.step(at: after(1100), "alpha") == .suspend)
+        allowance.recordLockHeld(at: after(1200))
+        #expect(allowance.step(at: after(1300), "alpha") == .allowWrites)
     }
 
     @Test func `a leader is unheard when nobody has answered for two seconds`() {
         var allowance = WriteAllowance(.sync)
-        #expect(allowance.isHeard(at: after(9000)))
-        _ = allowance.carried(at: .start, by: "alpha")
-        #expect(allowance.isHeard(at: after(1900)))
-        #expect(!allowance.isHeard(at: after(2000)))
-        allowance.promised(by: "delta", for: .seconds(2), sent: after(2000))
-        #expect(allowance.isHeard(at: after(2100)))
+        #expect(allowance.isReachable(at: after(9000)))
+        _ = allowance.beginHeartbeatRound(at: .start, by: "alpha")
+        #expect(allowance.isReachable(at: after(1900)))
+        #expect(!allowance.isReachable(at: after(2000)))
+        allowance.recordPromise(by: "delta", for: .seconds(2), sent: after(2000))
+        #expect(allowance.isReachable(at: after(2100)))
     }
 }
 
@@ -337,57 +337,57 @@ extension Seal {
         TakeoverList(SyncState(leader: "alpha", standbys: ["beta"], version: version))
     }
 
-    private var heard: LeaderSilence {
-        var silence = LeaderSilence()
-        silence.hear("alpha", on: KeyVersion(5), at: .start, ClusterSettings())
+    private var heard: LeaderFailureDetector {
+        var silence = LeaderFailureDetector()
+        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: .start, ClusterSettings())
         return silence
     }
 
     @Test func `whoever was never heard is not missed`() {
-        var silence = LeaderSilence()
-        silence.learn(isServerAlive: false, at: after(5000))
-        #expect(silence.missed(at: after(9000)) == nil)
+        var silence = LeaderFailureDetector()
+        silence.recordProbe(isServerAlive: false, at: after(5000))
+        #expect(silence.unreachableLeader(at: after(9000)) == nil)
     }
 
     @Test func `it is missed after two seconds, if its PostgreSQL is silent too`() {
         var silence = heard
-        #expect(silence.nextQuestion == after(1000))
-        silence.learn(isServerAlive: false, at: after(1100))
-        #expect(silence.missed(at: after(1900)) == nil)
-        #expect(silence.missed(at: after(2000)) == "alpha")
+        #expect(silence.nextProbe == after(1000))
+        silence.recordProbe(isServerAlive: false, at: after(1100))
+        #expect(silence.unreachableLeader(at: after(1900)) == nil)
+        #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
     }
 
     @Test func `an agent that is dead beside a living PostgreSQL is no reason`() {
         var silence = heard
-        silence.learn(isServerAlive: true, at: after(1100))
+        silence.recordProbe(isServerAlive: true, at: after(1100))
         // Whatever comes later: such an agent can't hold the writes.
-        silence.learn(isServerAlive: false, at: after(9000))
-        #expect(silence.missed(at: after(9000)) == nil)
-        #expect(silence.nextQuestion == nil)
+        silence.recordProbe(isServerAlive: false, at: after(9000))
+        #expect(silence.unreachableLeader(at: after(9000)) == nil)
+        #expect(silence.nextProbe == nil)
     }
 
     @Test func `it comes back with the next heartbeat`() {
         var silence = heard
-        silence.learn(isServerAlive: false, at: after(1100))
-        silence.hear("alpha", on: KeyVersion(5), at: after(3000), ClusterSettings())
-        #expect(silence.missed(at: after(3100)) == nil)
+        silence.recordProbe(isServerAlive: false, at: after(1100))
+        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: after(3000), ClusterSettings())
+        #expect(silence.unreachableLeader(at: after(3100)) == nil)
     }
 
     @Test func `a leader that has written sync since its last heartbeat is missed, and not given up`() {
         var silence = heard
-        silence.learn(isServerAlive: false, at: after(1100))
+        silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(!silence.maySeal(on: list(KeyVersion(5)), at: after(1900)))
         #expect(silence.maySeal(on: list(KeyVersion(5)), at: after(2000)))
-        #expect(silence.missed(at: after(2500)) == "alpha")
+        #expect(silence.unreachableLeader(at: after(2500)) == "alpha")
         #expect(!silence.maySeal(on: list(KeyVersion(6)), at: after(9000)))
         #expect(!silence.maySeal(on: list(nil), at: after(9000)))
     }
 
     @Test func `who only asks for promises can't be replaced by seals`() {
-        var silence = LeaderSilence()
-        silence.hear("alpha", on: nil, at: .start, ClusterSettings())
-        silence.learn(isServerAlive: false, at: after(1100))
-        #expect(silence.missed(at: after(2000)) == "alpha")
+        var silence = LeaderFailureDetector()
+        silence.recordHeartbeat(from: "alpha", on: nil, at: .start, ClusterSettings())
+        silence.recordProbe(isServerAlive: false, at: after(1100))
+        #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: list(nil), at: after(9000)))
     }
 }

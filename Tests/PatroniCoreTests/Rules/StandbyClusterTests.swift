@@ -21,10 +21,10 @@ extension Observation {
     static var stoppedStandbyLeader: Observation { standbyLeader.server(.stopped) }
 }
 
-extension Memory {
-    mutating func wasStandbyLeader() { announced(.standbyLeader) }
+extension RuleMemory {
+    mutating func wasStandbyLeader() { recordRole(.standbyLeader) }
     mutating func comparedWithRemote(_ divergence: Divergence, secondsAgo: Int = 0) {
-        ended(
+        recordJobEnd(
             .checkDivergence(from: .remote), .divergence(divergence), at: .start - .seconds(secondsAgo),
             settings: Observation.standby.ofStandbyCluster.settings)
     }
@@ -32,16 +32,16 @@ extension Memory {
 
 @Suite("A standby cluster") struct StandbyClusterTests {
     @Test func `a rewind to the other site is no comparison with a leader that was promoted meanwhile`() {
-        var (before, after) = (Memory(), Memory())
-        before.ended(
+        var (before, after) = (RuleMemory(), RuleMemory())
+        before.recordJobEnd(
             .rewind(from: .remote), .succeeded, at: .start, settings: Observation.standby.ofStandbyCluster.settings)
-        after.ended(.rewind(from: .remote), .succeeded, at: .start, settings: ClusterSettings())
+        after.recordJobEnd(.rewind(from: .remote), .succeeded, at: .start, settings: ClusterSettings())
         #expect(before.divergence == .none && after.divergence == .unchecked)
     }
 
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
-    static let leads: @Sendable (inout Memory) -> Void = { $0.wasStandbyLeader() }
-    static func led(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout Memory) -> Void {
+    static let leads: @Sendable (inout RuleMemory) -> Void = { $0.wasStandbyLeader() }
+    static func led(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleMemory) -> Void {
         {
             $0.wasStandbyLeader()
             $0.comparedWithRemote(divergence, secondsAgo: secondsAgo)
@@ -74,7 +74,7 @@ extension Memory {
             "nor again at once, when something overrules us", .standbyLeader,
             memory: {
                 leads(&$0)
-                $0.began(.follow(.remote, restart: true), at: .start - .seconds(5))
+                $0.recordJobStart(.follow(.remote, restart: true), at: .start - .seconds(5))
             }, world: { $0.upstream = .needsRestart }, fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
             "tagged nostream: from the remote's archive only", .standbyLeader.tagged("nostream"), memory: leads,
@@ -132,11 +132,11 @@ extension Memory {
         ),
         Row(
             "in maintenance mode it stays", .primary.ofStandbyCluster.paused, memory: { $0.wasPrimary() },
-            fires: "standby-leader/paused-primary", then: .settles(.leadingWithoutKeyWhilePaused)),
+            fires: "standby-leader/paused-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "meanwhile it keeps the key", .primary.ofStandbyCluster.busy(.demote(.toStandbyCluster)),
             memory: { $0.wasPrimary() }, fires: "keeping-the-leader-key/renew",
-            then: .settles(.keepingTheKey(during: .demote(.toStandbyCluster)))),
+            then: .settles(.renewedLock(during: .demote(.toStandbyCluster)))),
         Row(
             "unless it has given it away",
             .primary.ofStandbyCluster.busy(.demote(.toStandbyCluster), isPastReturn: true),
@@ -166,18 +166,18 @@ extension Memory {
         // The race
         Row(
             "the healthiest member takes the key and stays a standby", .standby.unlocked.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderKey, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "an older timeline does not matter",
             .standby.unlocked.history(9).settings { $0.checkTimeline = true }.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderKey, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "synchronous mode does not matter either (HA-193)",
             .standby.unlocked.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["gamma"]) }
                 .settings { $0.synchronousMode = .on }.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderKey, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "positions do", .standby.unlocked.ofStandbyCluster, world: { $0.peers = [.standby("gamma", at: 101)] },
@@ -186,7 +186,7 @@ extension Memory {
             "a remote that goes on writing keeps nobody from leading for longer than a loop",
             .standby.unlocked.ofStandbyCluster, memory: { $0.unlockedSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won-standby-cluster",
-            doing: [.acquireLeaderKey, .announce(.standbyLeader)], then: .settles(.standbyLeaderByAcquiring)),
+            doing: [.acquireLeaderLock, .announce(.standbyLeader)], then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "nor when the cluster was promoted while nobody led it",
             .standby.unlocked,
@@ -194,7 +194,7 @@ extension Memory {
                 $0.unlockedSince = .start - .seconds(11)
                 $0.target = .remote
             }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "what does not stream gets no more than it has",
             .standby.unlocked.ofStandbyCluster.server(.standby(streaming: false)),
@@ -204,7 +204,7 @@ extension Memory {
             "paused: the operator's candidate takes over, and the request is done with",
             .standby.unlocked.paused.asked(.failover(to: "beta")).ofStandbyCluster,
             fires: "leader-race/won-clear-request",
-            doing: [.acquireLeaderKey, .clearFailoverRequest, .announce(.standbyLeader)],
+            doing: [.acquireLeaderLock, .clearFailoverRequest, .announce(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
     ]
 
@@ -213,8 +213,8 @@ extension Memory {
 
 @Suite("A standby cluster begins and comes back") struct StandbyClusterLifeTests {
     static let leads = StandbyClusterTests.leads
-    static let created: @Sendable (inout Memory) -> Void = {
-        $0.ended(.bootstrapStandbyLeader, .succeeded, at: .start, settings: ClusterSettings())
+    static let created: @Sendable (inout RuleMemory) -> Void = {
+        $0.recordJobEnd(.bootstrapStandbyLeader, .succeeded, at: .start, settings: ClusterSettings())
     }
     static let new = Observation.standby.with { $0.lastClusterWithLeader = nil }.ofStandbyCluster.cluster {
         $0 = Cluster()
@@ -229,7 +229,7 @@ extension Memory {
         Row(
             "the copy runs: publish it, as a standby leader", new, memory: created,
             fires: "finishing-bootstrap/announce",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderKey, .assume(.standbyLeader)],
+            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.standbyLeader)],
             then: .settles(.initializedCluster)),
         Row(
             "the others wait for it", .empty.brandNew.cluster { $0.initialize = .inProgress }.ofStandbyCluster,
@@ -266,7 +266,7 @@ extension Memory {
         Row(
             "both sites have begun a timeline of its number: copied anew from the other one, where the data may be thrown away",
             .stoppedStandbyLeader.settings { $0.removeDataDirectoryOnDivergedTimelines = true },
-            memory: StandbyClusterTests.led(.needsCopy("forked")), fires: "recovery/clone-diverged",
+            memory: StandbyClusterTests.led(.needsReinit("forked")), fires: "recovery/clone-diverged",
             then: .begins(.reinitialize(from: .remote))),
         Row(
             "primary_start_timeout 0: let another member lead",
@@ -279,8 +279,8 @@ extension Memory {
             "it failed to start: another member shall lead", .stoppedStandbyLeader,
             memory: {
                 leads(&$0)
-                $0.ended(.start(.standbyLeader), .failed("x"), at: .start, settings: ClusterSettings())
-            }, fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderKey],
+                $0.recordJobEnd(.start(.standbyLeader), .failed("x"), at: .start, settings: ClusterSettings())
+            }, fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderLock],
             then: .settles(.releasedAfterFailedStart)),
         Row(
             "a primary that was stopped to become standby leader",
@@ -319,11 +319,11 @@ extension Memory {
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `a standby leader stays one from turn to turn`() {
-        var memory = Memory()
+        var memory = RuleMemory()
         memory.wasStandbyLeader()
         let seen = Transcript.of(.standbyLeader, memory)
         #expect(seen.turn.memory.role == .standbyLeader)
-        memory.ended(.promote, .succeeded, at: .start, settings: ClusterSettings())
+        memory.recordJobEnd(.promote, .succeeded, at: .start, settings: ClusterSettings())
         #expect(memory.role == .primary)
     }
 
@@ -333,8 +333,8 @@ extension Memory {
             values: ["slots": ["l": ["type": "logical", "database": "d", "plugin": "p"], "q": ["type": "physical"]]],
             version: KeyVersion(1))
         var settings = ClusterSettings()
-        func wanted() -> WantedSlots {
-            .on("alpha", tags: Tags(), isLeader: true, cluster: cluster, settings: settings)
+        func wanted() -> DesiredSlots {
+            .compute(for: "alpha", tags: Tags(), isLeader: true, cluster: cluster, settings: settings)
         }
         #expect(wanted().logical.keys.contains("l") && wanted().physical["q"] != nil)
         settings.standbyCluster = RemoteSource(["host": "h"])

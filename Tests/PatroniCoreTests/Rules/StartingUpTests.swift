@@ -10,7 +10,7 @@ import Testing
 @Suite("Starting up") struct StartingUpTests {
     static let leader = Observation.crashedPrimary.server(.starting)
     static let standby = Observation.stoppedStandby.server(.starting)
-    static let since: @Sendable (Int) -> @Sendable (inout Memory) -> Void = { seconds in
+    static let since: @Sendable (Int) -> @Sendable (inout RuleMemory) -> Void = { seconds in
         {
             $0.wasPrimary()
             $0.startingSince = .start - .seconds(seconds)
@@ -30,10 +30,10 @@ import Testing
             fires: "starting-up/nobody-else", then: .settles(.startTimeoutNoFailover)),
         Row(
             "somebody else leads: it must not come up as a primary", leader.ledBy("beta"), memory: since(5),
-            fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the same found by an agent that has just started", leader.ledBy("beta"),
-            fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "nobody leads: it comes up and joins the race", leader.unlocked, memory: since(5),
             fires: "starting-up/in-time", then: .settles(.stillStarting(left: .seconds(295)))),
@@ -44,11 +44,11 @@ import Testing
             "a standby may take as long as it likes", standby, fires: "starting-up/follower", then: .settles(.starting)),
         Row(
             "one that waits for the wrong member's log is pointed to the new leader", standby,
-            memory: { $0.began(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
+            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
             "one that asks the right member is left alone", standby,
-            memory: { $0.began(.start(.standby(.member("alpha"))), at: .start) }, fires: "starting-up/follower",
+            memory: { $0.recordJobStart(.start(.standby(.member("alpha"))), at: .start) }, fires: "starting-up/follower",
             then: .settles(.starting)),
         Row(
             "paused: a start is only watched", leader.paused.ledBy("beta"), memory: since(500),
@@ -60,7 +60,7 @@ import Testing
 
 @Suite("Not answering") struct NotAnsweringTests {
     static let leader = Observation.primary.server(.unresponsive("no answer in 2 s"))
-    static let silentFor: @Sendable (Int) -> @Sendable (inout Memory) -> Void = { seconds in
+    static let silentFor: @Sendable (Int) -> @Sendable (inout RuleMemory) -> Void = { seconds in
         {
             $0.wasPrimary()
             $0.unresponsiveSince = .start - .seconds(seconds)
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test func `the final check comes immediately before the kill`() {
-        var memory = Memory()
+        var memory = RuleMemory()
         Self.silentFor(15)(&memory)
         let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .ask(.statusOfPeers) }
         #expect(
@@ -80,7 +80,7 @@ import Testing
     static let rows: [Row] = [
         Row(
             "busy for a moment", leader, memory: silentFor(5), fires: "not-answering/wait",
-            then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "silent for half a ttl, and somebody can take over", leader, memory: silentFor(15),
             fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
@@ -88,48 +88,48 @@ import Testing
             "the status query fails, but WAL is being written", leader, memory: silentFor(100),
             world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(14)) }, fires: "not-answering/wait",
             then: .settles(
-                .serverDoesNotAnswer("no answer in 2 s; PostgreSQL is left running because WAL is being written"))),
+                .serverUnresponsive("no answer in 2 s; PostgreSQL is left running because WAL is being written"))),
         Row(
             "the last sign of life is half a ttl old", leader, memory: silentFor(100),
             world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(15)) }, fires: "not-answering/give-way",
             then: .begins(.demote(.immediate))),
         Row(
             "not yet half a ttl", leader, memory: silentFor(14), fires: "not-answering/wait",
-            then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "synchronous: only a synchronous standby can take over, and that one is silent",
             leader.settings { $0.synchronousMode = .on }.cluster {
                 $0.sync = SyncState(leader: "alpha", standbys: ["beta"])
             },
             memory: silentFor(31), world: { $0.peers = [.silent("beta"), .standby("gamma")] },
-            fires: "not-answering/wait", then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "silent, but nobody can take over", leader, memory: silentFor(31),
             world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "not-answering/wait",
-            then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "somebody else leads: it may still accept writes", leader.ledBy("beta"), memory: silentFor(1),
-            fires: "not-answering/primary-without-key", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "not-answering/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the same found by an agent that has just started", leader.ledBy("beta"),
-            fires: "not-answering/primary-without-key", then: .begins(.demote(.immediateWithoutKey))),
+            fires: "not-answering/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "nobody leads and our lease has ended: somebody else may lead any moment", leader.unlocked,
             memory: silentFor(1), fires: "not-answering/primary-without-key",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "nobody leads, but our lease is still good: an old picture", leader.unlocked.lease(20),
             memory: silentFor(1),
-            fires: "not-answering/wait", then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "paused: a silent primary is left alone", leader.ledBy("beta").paused, memory: silentFor(100),
-            fires: "not-answering/wait", then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "paused: the same found by an agent that has just started", leader.ledBy("beta").paused,
-            fires: "not-answering/wait", then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "a silent standby is waited for", .standby.server(.unresponsive("no answer in 2 s")),
-            fires: "not-answering/wait", then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }

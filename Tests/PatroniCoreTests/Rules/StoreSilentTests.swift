@@ -11,24 +11,24 @@ import Testing
     static let rows: [Row] = [
         Row(
             "paused: a primary goes on without the store, lease or no lease", .primary.paused.storeSilent.noLease,
-            fires: "store-silent/paused", then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/paused", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "paused: a promotion that still replays WAL ends with its lease",
             .standby.paused.storeSilent.lease(1).busy(.promote, isPastReturn: true),
-            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "paused: until then it goes on", .standby.paused.storeSilent.lease(12).busy(.promote, isPastReturn: true),
-            fires: "store-silent/lease-valid", then: .settles(.storeSilentLeaseValid(left: .seconds(12), .noAnswer))),
+            fires: "store-silent/lease-valid", then: .settles(.dcsUnreachableLeaseValid(left: .seconds(12), .noAnswer))),
         Row(
             "paused: a promotion that has come through is a primary, and stays",
             .primary.paused.storeSilent.noLease.busy(.promote, isPastReturn: true),
-            fires: "store-silent/paused", then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/paused", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "a demotion under way is not called off", .primary.storeSilent.noLease.busy(.demote(.offline)),
             fires: "store-silent/already-demoting", then: .settles(.jobInProgress(.demote(.offline)))),
         Row(
             "a primary with a lease goes on writing", .primary.storeSilent.lease(12), fires: "store-silent/lease-valid",
-            then: .settles(.storeSilentLeaseValid(left: .seconds(12), .noAnswer))),
+            then: .settles(.dcsUnreachableLeaseValid(left: .seconds(12), .noAnswer))),
         Row(
             "a primary whose lease is about to end stops, in time to be down before it ends",
             .primary.storeSilent.lease(4),
@@ -42,18 +42,18 @@ import Testing
             fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
         Row(
             "a promotion under way is called off when the lease ends", .standby.storeSilent.lease(1).busy(.promote),
-            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "a restart of a primary is called off when the lease ends: it would come up writable",
             .crashedPrimary.storeSilent.lease(1).busy(.restart(startTimeout: nil)), memory: { $0.wasPrimary() },
-            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "a restart of a standby goes on", .stoppedStandby.storeSilent.busy(.restart(startTimeout: nil)),
-            fires: "store-silent/wait", then: .settles(.storeSilent(.noAnswer))),
+            fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "creating the cluster goes on: nobody else has its data", .primary.storeSilent.noLease.busy(.bootstrap),
-            memory: { $0.began(.bootstrap, at: .start) }, fires: "store-silent/wait",
-            then: .settles(.storeSilent(.noAnswer))),
+            memory: { $0.recordJobStart(.bootstrap, at: .start) }, fires: "store-silent/wait",
+            then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "a demoted primary comes back readable", .crashedPrimary.storeSilent.noLease, memory: { $0.wasDemoted() },
             fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
@@ -62,20 +62,20 @@ import Testing
             .crashedPrimary.storeSilent.noLease,
             memory: {
                 $0.wasDemoted()
-                $0.startFailure = .init(why: "no space left on device", at: .start)
-            }, fires: "store-silent/wait", then: .settles(.storeSilent(.noAnswer))),
+                $0.startFailure = .init(reason: "no space left on device", at: .start)
+            }, fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "but once a loop_wait: the store may be away for long", .crashedPrimary.storeSilent.noLease,
             memory: {
                 $0.wasDemoted()
-                $0.startFailure = .init(why: "it was killed", at: .start - .seconds(10))
+                $0.startFailure = .init(reason: "it was killed", at: .start - .seconds(10))
             }, fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
         Row(
             "a standby stays what it is", .standby.storeSilent, fires: "store-silent/wait",
-            then: .settles(.storeSilent(.noAnswer))),
+            then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "a stopped primary stays stopped: nobody knows who leads", .crashedPrimary.storeSilent.lease(15),
-            memory: { $0.wasPrimary() }, fires: "store-silent/wait", then: .settles(.storeSilent(.noAnswer))),
+            memory: { $0.wasPrimary() }, fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
             "an agent that begins while the store is away lets readers in", .stoppedStandby.storeSilent,
             fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
@@ -84,7 +84,7 @@ import Testing
             fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
         Row(
             "a standby that has ended since stays what it is", .stoppedStandby.storeSilent,
-            memory: { $0.look(at: .standby) }, fires: "store-silent/wait", then: .settles(.storeSilent(.noAnswer))),
+            memory: { $0.update(with: .standby) }, fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }

@@ -18,18 +18,18 @@ extension Seal {
 extension ClusterSettings {
     fileprivate static var always: ClusterSettings {
         var settings = ClusterSettings()
-        settings.sealsAlways = true
+        settings.allowsAsyncSealedFailover = true
         return settings
     }
 }
 
 extension Observation {
     private var missingAlpha: Observation {
-        settings { $0.sealsAlways = true }.cluster { cluster in
+        settings { $0.allowsAsyncSealedFailover = true }.cluster { cluster in
             cluster.successors = .both
-            cluster.change("alpha") { $0.sealing = SealingNotice() }
+            cluster.change("alpha") { $0.sealing = SealingStatus() }
             for name in ["beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingNotice(missed: "alpha") }
+                cluster.change(name) { $0.sealing = SealingStatus(unreachableLeader: "alpha") }
             }
         }
     }
@@ -37,8 +37,8 @@ extension Observation {
     /// beta, which like gamma hears nothing of alpha.
     fileprivate static var deserted: Observation {
         standby.missingAlpha.with { now in
-            now.sealing.missed = "alpha"
-            now.sealing.isMissedByAll = true
+            now.sealing.unreachableLeader = "alpha"
+            now.sealing.isUnreachableForAll = true
             now.sealing.maySeal = true
         }
     }
@@ -49,7 +49,7 @@ extension Observation {
     }
 
     /// alpha, the leader, which no member answers.
-    fileprivate static var unheard: Observation { primary.missingAlpha.with { $0.sealing.isHeard = false } }
+    fileprivate static var unheard: Observation { primary.missingAlpha.with { $0.sealing.isReachableByAnyMember = false } }
 }
 
 @Suite("An asynchronous leader is silent") struct SuccessorsTests {
@@ -57,7 +57,7 @@ extension Observation {
         [
             PeerStatus(
                 name: "gamma",
-                answer: PeerAnswer(isInRecovery: !isPrimary, position: LSN(position), timeline: Timeline(1)))
+                response: PeerResponse(isInRecovery: !isPrimary, position: LSN(position), timeline: Timeline(1)))
         ]
     }
 
@@ -81,7 +81,7 @@ extension Observation {
             "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way-without-sync",
             then: .begins(.demote(.immediate))),
         Row(
-            "gamma still hears it", .unheard.cluster { $0.change("gamma") { $0.sealing?.missed = nil } },
+            "gamma still hears it", .unheard.cluster { $0.change("gamma") { $0.sealing?.unreachableLeader = nil } },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "giving way would lose too much",
@@ -97,7 +97,7 @@ extension Observation {
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test(arguments: [
-        ("it is only for synchronous clusters", Observation.deserted.settings { $0.sealsAlways = false }),
+        ("it is only for synchronous clusters", Observation.deserted.settings { $0.allowsAsyncSealedFailover = false }),
         ("maintenance mode is on", .deserted.settings { $0.isPaused = true }),
         ("a member can't take part", .deserted.cluster { $0.change("gamma") { $0.sealing = nil } }),
         (
@@ -118,8 +118,8 @@ extension Observation {
     @Test func `a seal on sync is none on successors of the same version`() {
         var cluster = Cluster()
         cluster.successors = .both
-        #expect(Seal.against.binds(cluster))
-        #expect(!Seal(leader: "alpha", version: KeyVersion(5)).binds(cluster))
+        #expect(Seal.against.applies(to: cluster))
+        #expect(!Seal(leader: "alpha", version: KeyVersion(5)).applies(to: cluster))
     }
 
     @Test func `the key reads as it was written, and rubbish names no standby`() {
@@ -141,61 +141,61 @@ extension Observation {
     /// Both standbys have answered at the start, and since then heartbeats carry the list.
     private var exposed: WriteAllowances {
         var allowances = WriteAllowances()
-        allowances.wrote(.both, .written(KeyVersion(5)), answered: .start)
-        for name in TakeoverList.both.standbys { allowances.promised(by: name, for: .seconds(2), sent: .start) }
-        #expect(allowances.carried(.successors, at: .start, by: "alpha") == Seal.against.version)
+        allowances.recordWrite(.both, .written(KeyVersion(5)), receivedAt: .start)
+        for name in TakeoverList.both.standbys { allowances.recordPromise(by: name, for: .seconds(2), sent: .start) }
+        #expect(allowances.beginHeartbeatRound(.successors, at: .start, by: "alpha") == Seal.against.version)
         return allowances
     }
 
     @Test func `each standby of the list has to promise`() {
         var allowances = exposed
-        allowances.promised(by: "beta", for: .seconds(2), sent: after(3000))
-        #expect(allowances.end(of: "alpha") == after(4900))
-        #expect(!allowances.mustHold(at: after(4500), "alpha") && allowances.mustHold(at: after(4600), "alpha"))
-        allowances.promised(by: "gamma", for: .seconds(2), sent: after(2000))
-        #expect(allowances.end(of: "alpha") == after(6900))
+        allowances.recordPromise(by: "beta", for: .seconds(2), sent: after(3000))
+        #expect(allowances.writeDeadline(for: "alpha") == after(4900))
+        #expect(!allowances.mustSuspend(at: after(4500), "alpha") && allowances.mustSuspend(at: after(4600), "alpha"))
+        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(2000))
+        #expect(allowances.writeDeadline(for: "alpha") == after(6900))
     }
 
     @Test func `a silent standby leaves the list long before the hold, and returns with a fresh promise`() {
         var allowances = exposed
         let all = TakeoverList.both.standbys
-        allowances.promised(by: "beta", for: .seconds(2), sent: after(2000))
-        #expect(allowances.successors.promising(among: all, at: after(2300)) == all)
-        #expect(allowances.successors.promising(among: all, at: after(2400)) == ["beta"])
-        allowances.wrote(
-            TakeoverList(of: "alpha", ["beta"], after: .seconds(5)), .written(KeyVersion(6)), answered: after(2500))
-        #expect(allowances.end(of: "alpha") == nil)
-        allowances.promised(by: "gamma", for: .seconds(2), sent: after(1500))
-        #expect(allowances.successors.promising(among: all, at: after(3000)) == ["beta"])
-        allowances.promised(by: "gamma", for: .seconds(2), sent: after(2900))
-        #expect(allowances.successors.promising(among: all, at: after(3000)) == all)
+        allowances.recordPromise(by: "beta", for: .seconds(2), sent: after(2000))
+        #expect(allowances.successors.eligibleStandbys(among: all, at: after(2300)) == all)
+        #expect(allowances.successors.eligibleStandbys(among: all, at: after(2400)) == ["beta"])
+        allowances.recordWrite(
+            TakeoverList(of: "alpha", ["beta"], after: .seconds(5)), .written(KeyVersion(6)), receivedAt: after(2500))
+        #expect(allowances.writeDeadline(for: "alpha") == nil)
+        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(1500))
+        #expect(allowances.successors.eligibleStandbys(among: all, at: after(3000)) == ["beta"])
+        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(2900))
+        #expect(allowances.successors.eligibleStandbys(among: all, at: after(3000)) == all)
     }
 
     @Test func `a write of sync doesn't end what successors allows`() {
         var allowances = exposed
-        allowances.wrote(
-            TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(9)), answered: after(10))
-        #expect(allowances.end(of: "alpha") == after(4900))
+        allowances.recordWrite(
+            TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(9)), receivedAt: after(10))
+        #expect(allowances.writeDeadline(for: "alpha") == after(4900))
     }
 
     @Test func `a standby waits as long as the list says, whatever its settings say`() {
-        var (silence, settings) = (LeaderSilence(), ClusterSettings.always)
+        var (silence, settings) = (LeaderFailureDetector(), ClusterSettings.always)
         settings.sealedFailoverSilence = .seconds(2)
-        silence.hear("alpha", on: Seal.against.version, at: .start, settings)
-        silence.learn(isServerAlive: false, at: after(1100))
-        #expect(silence.missed(at: after(2000)) == "alpha")
+        silence.recordHeartbeat(from: "alpha", on: Seal.against.version, at: .start, settings)
+        silence.recordProbe(isServerAlive: false, at: after(1100))
+        #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: .both, at: after(4999)) && silence.maySeal(on: .both, at: after(5000)))
     }
 
     @Test func `a PostgreSQL without an agent is asked until its fencer has struck`() {
-        var silence = LeaderSilence()
-        silence.hear("alpha", on: Seal.against.version, at: .start, .always)
-        silence.learn(isServerAlive: true, at: after(4500))
-        #expect(silence.missed(at: after(5000)) == nil && silence.nextQuestion == after(5000))
+        var silence = LeaderFailureDetector()
+        silence.recordHeartbeat(from: "alpha", on: Seal.against.version, at: .start, .always)
+        silence.recordProbe(isServerAlive: true, at: after(4500))
+        #expect(silence.unreachableLeader(at: after(5000)) == nil && silence.nextProbe == after(5000))
         var survivor = silence
-        silence.learn(isServerAlive: false, at: after(5100))
+        silence.recordProbe(isServerAlive: false, at: after(5100))
         #expect(silence.maySeal(on: .both, at: after(5100)))
-        survivor.learn(isServerAlive: true, at: after(7000))
-        #expect(survivor.nextQuestion == nil)
+        survivor.recordProbe(isServerAlive: true, at: after(7000))
+        #expect(survivor.nextProbe == nil)
     }
 }

@@ -20,7 +20,7 @@ import Testing
         Row(
             "even if the DCS is unreachable", suspended(for: .seconds(30)).storeSilent,
             memory: { $0.role = .primary }, fires: "suspension/too-long",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "even in maintenance mode", suspended(for: .seconds(30)).paused, memory: { $0.role = .primary },
             fires: "suspension/too-long", then: .begins(.demote(.immediate))),
@@ -29,6 +29,6 @@ import Testing
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `a shorter suspension is left alone`() {
-        #expect(Suspension.table.verdict(Situation(Self.suspended(for: .seconds(29)), Memory())) == nil)
+        #expect(Suspension.table.verdict(Situation(Self.suspended(for: .seconds(29)), RuleMemory())) == nil)
     }
 }

@@ -22,46 +22,46 @@ import Testing
     static let rows: [Row] = [
         Row(
             "a synchronous standby may lead", beta(.on, SyncState(leader: "alpha", standbys: ["beta"])),
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "another one may not: commits may be missing", beta(.on, SyncState(leader: "alpha", standbys: ["gamma"])),
             fires: "leader-race/not-synchronous", then: .settles(.notSynchronous)),
         Row(
             "unless an operator chooses it",
             beta(.on, SyncState(leader: "alpha", standbys: ["gamma"])).asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the failed leader may be ahead: nobody was promised that",
             beta(.on, SyncState(leader: "alpha", standbys: ["beta"])),
             world: { $0.peers = [.standby("alpha", at: 200)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "/sync names us as its leader: nobody has led since, though the history knows another timeline of our number",
             beta(.on, SyncState(leader: "beta", standbys: [])).history(2, by: "gamma", "noon")
                 .server(.standby(timeline: 2)).begun(at: 50, "later"),
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an asynchronous member that is ahead does not count",
             beta(.on, SyncState(leader: "alpha", standbys: ["beta"])),
             world: { $0.peers = [.standby("gamma", at: 200)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "quorum commit: enough voters are not ahead",
-            beta(.quorum, quorum), fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            beta(.quorum, quorum), fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "quorum commit: who still receives may confirm something more, so it leaves the former leader first",
             beta(.quorum, quorum).server(.standby()), fires: "leader-race/leave-the-former-leader",
-            doing: [.leaveUpstream], then: .settles(.leavesFormerLeader)),
+            doing: [.disconnectUpstream], then: .settles(.disconnectingFromFormerLeader)),
         Row(
             "quorum commit: a voter that still receives is not counted yet",
-            beta(.quorum, quorum).cluster { $0.change("gamma") { $0.sealing = SealingNotice() } },
+            beta(.quorum, quorum).cluster { $0.change("gamma") { $0.sealing = SealingStatus() } },
             world: { $0.peers = [.standby("gamma").with { $0.isReceiving = true }] },
             fires: "leader-race/too-few-votes", then: .settles(.tooFewVotes(0, quorum: 1))),
         Row(
             "quorum commit: Patroni's members never leave, and are counted as they are", beta(.quorum, quorum),
             world: { $0.peers = [.standby("gamma").with { $0.isReceiving = true }] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "quorum commit: too few voters answer",
             beta(.quorum, quorum),
@@ -79,13 +79,13 @@ import Testing
         Row(
             "quorum commit: the old leader comes back alone",
             beta(.quorum, SyncState(leader: "beta", quorum: 1, standbys: ["gamma"])),
-            world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderKey],
+            world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
         Row(
             "quorum commit: no voter is on the later timeline, so it holds nothing that was promised",
             beta(.quorum, SyncState(leader: "beta", standbys: [])),
             world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote)),
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "but a primary goes on writing, voter or not",
             beta(.quorum, SyncState(leader: "beta", standbys: [])),
@@ -95,24 +95,24 @@ import Testing
             "somebody else has put itself into the key and led since: a primary outside is the past",
             alpha(.quorum, SyncState(leader: "gamma", standbys: ["beta"])),
             fires: "leader-race/not-synchronous-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "chosen by an operator, it crashed before it led: nobody else may, however far it is behind",
             beta(.on, SyncState(leader: "beta", standbys: [])).cluster { $0.status.position = LSN(9_000_000) },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a primary in it takes its key back", alpha(.on, SyncState(leader: "alpha", standbys: [])),
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderKey], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
         Row(
             "so does one before the first synchronous standby", alpha(.on, .none),
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderKey], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
         Row(
             "paused: a primary outside is not stopped", alpha(.on, SyncState(leader: "gamma", standbys: [])).paused,
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderKey], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
         Row(
             "paused: one whose standbys have given it up gets no key, though it was the first to ask",
             alpha(.on, SyncState(leader: "gamma", standbys: [])).paused.with { $0.sealing.isReplaced = true },
-            fires: "leader-race/paused-replaced-primary", then: .settles(.leadingWithoutKeyWhilePaused)),
+            fires: "leader-race/paused-replaced-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "a voter on a later timeline is ahead, however short its log",
             beta(.quorum, quorum),
@@ -134,13 +134,13 @@ import Testing
             "with votes it takes the key",
             beta(.quorum, quorum)
                 .asked(.switchover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "quorum commit: an operator's failover goes to anybody",
             beta(.quorum, SyncState(leader: "alpha", quorum: 1, standbys: ["gamma", "delta"]))
                 .asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
     ]
 

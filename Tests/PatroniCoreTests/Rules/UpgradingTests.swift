@@ -7,7 +7,7 @@ import Testing
 
 extension Observation {
     fileprivate func upgrade(_ change: (MajorUpgrade) -> MajorUpgrade) -> Observation {
-        cluster { $0.upgrade = change(MajorUpgrade(UpgradeQuestion(version: 17)).begun(by: "alpha")) }
+        cluster { $0.upgrade = change(MajorUpgrade(UpgradeRequest(version: 17)).begun(by: "alpha")) }
     }
     fileprivate var upgraded: Observation { upgrade { $0.opened(.foreign, insteadOf: .ours) } }
 }
@@ -18,7 +18,7 @@ extension Observation {
             "the primary brings the database to the new version", .primary.upgrade { $0 }, fires: "upgrading/convert",
             then: .begins(.upgrade)),
         Row(
-            "whichever member leads by now", .standby.server(.primary()).ledBy("beta").upgrade { $0.at(.convert) },
+            "whichever member leads by now", .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .convert) },
             fires: "upgrading/convert", then: .begins(.upgrade)),
         Row(
             "not in maintenance mode", .primary.paused.upgrade { $0 }, fires: "holding-the-lock/no-action",
@@ -27,31 +27,31 @@ extension Observation {
             "nor after it has failed", .primary.upgrade { $0.failed("no space") }, fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
-            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.at(.convert) },
+            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .convert) },
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
         Row(
             "a standby with the old database copies the new primary", .standby.upgraded, fires: "upgrading/copy-anew",
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "so does a member that was away, long after the upgrade",
-            .stoppedStandby.upgrade { $0.opened(.foreign, insteadOf: .ours).at(.done) }
+            .stoppedStandby.upgrade { $0.opened(.foreign, insteadOf: .ours).advanced(to: .done) }
                 .cluster { $0.initialize = .done(.foreign) },
             fires: "upgrading/copy-anew", then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
-            "not at once again", .standby.upgraded, memory: { $0.cloneFailure = .init(why: "no", at: .start) },
+            "not at once again", .standby.upgraded, memory: { $0.cloneFailure = .init(reason: "no", at: .start) },
             fires: "upgrading/retry-later", then: .settles(.cloneFailed("no"))),
         Row(
             "while nobody leads it keeps its data, and doesn't race", .standby.unlocked.upgraded,
             fires: "upgrading/wait", then: .settles(.hasOldDatabase)),
         Row(
             "a stopped leader with the old database lets the key go", .crashedPrimary.upgraded,
-            fires: "upgrading/let-the-key-go", doing: [.releaseLeaderKey], then: .settles(.hasOldDatabase)),
+            fires: "upgrading/let-the-key-go", doing: [.releaseLeaderLock], then: .settles(.hasOldDatabase)),
         Row(
             "a running one is stopped", .primary.upgraded, fires: "upgrading/old-primary",
-            then: .begins(.demote(.immediateWithoutKey))),
+            then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a start with the old database would never end", .stoppedStandby.upgraded.busy(.start(.standby(.nobody))),
-            fires: "job-in-progress/old-database", doing: [.cancelJob], then: .settles(.lookingAgain)),
+            fires: "job-in-progress/old-database", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
         Row(
             "a plan from before the cluster was made anew means nothing",
             .standby.foreign.upgraded.cluster { $0.initialize = .done(.foreign) }, fires: "following/streams",
@@ -65,7 +65,7 @@ extension Observation {
         let old = PeerStatus.standby("gamma", at: 5000).with { $0.systemIdentifier = .ours }
         let row = Row(
             "the new database leads again", now, world: { $0.peers = [old] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderKey], then: .begins(.promote))
+            doing: [.acquireLeaderLock], then: .begins(.promote))
         row.check()
     }
 }

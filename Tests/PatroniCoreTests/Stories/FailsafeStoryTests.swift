@@ -66,7 +66,7 @@ import Testing
         let leader = try #require(cluster.leader)
         let other = try #require(cluster.members.first { $0.name != leader }?.name)
         cluster.store.failsafe?[other] = nil
-        cluster[leader].failsafeMap.read(cluster.store.failsafe)
+        cluster[leader].failsafeMap.recordRead(cluster.store.failsafe)
         cluster.cutOff(leader)
         cluster.run(.seconds(120)) { $0.primaries != [leader] }
         #expect(cluster.primaries == [leader])

@@ -10,7 +10,7 @@ import Testing
     struct Case {
         var seed: UInt64
         var now: Observation
-        var memory: Memory
+        var memory: RuleMemory
         var world: World
         var seen: Transcript
 
@@ -29,7 +29,7 @@ import Testing
             seen.turn.facts.renewal == .held || seen.turn.facts.acquisition == .held
         }
         var isPaused: Bool { now.settings.isPaused }
-        var cluster: Cluster? { if case .cluster(let cluster) = now.store { cluster } else { nil } }
+        var cluster: Cluster? { if case .cluster(let cluster) = now.dcs { cluster } else { nil } }
         var told: String { "seed \(seed): \(seen.path.joined(separator: ", ")) in \(now), \(memory)" }
     }
 
@@ -63,7 +63,7 @@ import Testing
 
     @Test func `every turn ends, by a rule`() {
         Self.always("a turn must end by a rule", 20_000) { one in
-            one.seen.path.count < Turn.maximumSteps && one.seen.end != nil
+            one.seen.path.count < Cycle.maximumSteps && one.seen.end != nil
                 && !one.seen.path.contains { $0.hasPrefix("turn/") }
         }
     }
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test func `nobody is promoted who may not lead`() {
-        Self.always("promoted though nofailover") { $0.seen.jobs.contains(.promote) ? $0.now.tags.mayLead : nil }
+        Self.always("promoted though nofailover") { $0.seen.jobs.contains(.promote) ? $0.now.tags.isEligibleForPromotion : nil }
     }
 
     @Test func `nobody is promoted whose lease is over`() {
@@ -101,7 +101,7 @@ import Testing
                 one.seen = .of(one.now, one.memory, one.world)
             }
             guard one.seen.jobs.contains(.bootstrap) else { return nil }
-            return one.seen.turn.facts.claim?.isWritten == true && one.cluster?.initialize == .absent
+            return one.seen.turn.facts.initializeClaim?.isWritten == true && one.cluster?.initialize == .absent
         }
     }
 
@@ -133,7 +133,7 @@ import Testing
 
     @Test func `a primary beside another leader is stopped`() {
         Self.always("a second primary goes on") { one in
-            guard one.now.server.isPrimary, !one.isPaused, one.memory.bootstrap == .notOurs,
+            guard one.now.server.isPrimary, !one.isPaused, one.memory.bootstrap == .inactive,
                 let leader = one.cluster?.leader, leader.name != one.now.me
             else { return nil }
             if case .demote? = one.now.job?.job { return nil }
@@ -145,7 +145,7 @@ import Testing
 
     @Test func `a primary without store and lease is stopped`() {
         Self.always("a primary goes on without store and lease") { one in
-            guard one.now.server.isPrimary, !one.isPaused, one.memory.bootstrap == .notOurs, one.cluster == nil,
+            guard one.now.server.isPrimary, !one.isPaused, one.memory.bootstrap == .inactive, one.cluster == nil,
                 !one.now.lease.isValid(at: one.now.now)
             else { return nil }
             if case .demote? = one.now.job?.job { return nil }
@@ -185,14 +185,14 @@ import Testing
 
     @Test func `the key is never given away under a running primary, except in maintenance mode`() {
         Self.always("the key was given away under a running primary") { one in
-            guard one.seen.deeds.contains(.releaseLeaderKey), !one.isPaused else { return nil }
+            guard one.seen.deeds.contains(.releaseLeaderLock), !one.isPaused else { return nil }
             return !one.now.server.isPrimary && one.now.server != .starting
         }
     }
 
     @Test func `paused means hands off`() {
         Self.always("not hands off", 12_000) { one in
-            guard one.isPaused, one.memory.bootstrap == .notOurs, !one.seen.jobs.isEmpty else { return nil }
+            guard one.isPaused, one.memory.bootstrap == .inactive, !one.seen.jobs.isEmpty else { return nil }
             let request = one.cluster?.failover
             return one.seen.jobs.allSatisfy { job in
                 switch job {
@@ -211,7 +211,7 @@ import Testing
     @Test func `a decision survives being written down and read again`() throws {
         try Self.always("the decoded inputs must give the same decisions", 500) { one in
             let observation = try JSON.parse(JSON(encoding: one.now).text()).decoded(Observation.self)
-            let memory = try JSON.parse(JSON(encoding: one.memory).text()).decoded(Memory.self)
+            let memory = try JSON.parse(JSON(encoding: one.memory).text()).decoded(RuleMemory.self)
             let decisions = try JSON.parse(JSON(encoding: one.seen.decisions).text()).decoded([Decision].self)
             return observation == one.now && memory == one.memory
                 && decisions == Transcript.of(observation, memory, one.world).decisions

@@ -103,8 +103,8 @@ extension ServerStatus {
 extension Observation {
     private static func make(_ me: MemberName, _ server: ServerStatus, _ control: ControlState) -> Observation {
         Observation(
-            now: .start, wallTime: .noon, me: me, store: .cluster(.healthy), lastClusterWithLeader: .healthy,
-            directory: .holds(.make(control)), server: server,
+            now: .start, wallTime: .noon, me: me, dcs: .cluster(.healthy), lastClusterWithLeader: .healthy,
+            directory: .initialized(.make(control)), server: server,
             lease: me == "alpha" ? .held(until: .start + .seconds(20)) : .none)
     }
 
@@ -126,9 +126,9 @@ extension Observation {
     }
 
     func cluster(_ change: (inout Cluster) -> Void) -> Observation {
-        guard case .cluster(var cluster) = store else { return self }
+        guard case .cluster(var cluster) = dcs else { return self }
         change(&cluster)
-        return with { $0.store = .cluster(cluster) }
+        return with { $0.dcs = .cluster(cluster) }
     }
 
     func settings(_ change: (inout ClusterSettings) -> Void) -> Observation { with { change(&$0.settings) } }
@@ -144,9 +144,9 @@ extension Observation {
         }.with { $0.lease = .none }
     }
     var paused: Observation { settings { $0.isPaused = true } }
-    var storeSilent: Observation { with { $0.store = .silent(.noAnswer) } }
+    var storeSilent: Observation { with { $0.dcs = .unreachable(.noAnswer) } }
     /// Nobody has ever created this cluster.
-    var brandNew: Observation { with { $0.store = .cluster(Cluster()) }.with { $0.lastClusterWithLeader = nil } }
+    var brandNew: Observation { with { $0.dcs = .cluster(Cluster()) }.with { $0.lastClusterWithLeader = nil } }
     func asked(_ request: FailoverRequest) -> Observation { cluster { $0.failover = request } }
     func tagged(_ key: String, _ value: JSON = true) -> Observation {
         with { $0.tags.values[key] = value }.cluster { cluster in
@@ -162,7 +162,7 @@ extension Observation {
             "gamma": "http://gamma:8008/patroni",
         ]
         return settings { $0.isFailsafeModeEnabled = true }.cluster { $0.failsafe = addresses }.with { now in
-            now.failsafe.circle = addresses.filter { $0.key != now.me }
+            now.failsafe.peers = addresses.filter { $0.key != now.me }
         }
     }
     /// Not to take over from `leader` for this long.
@@ -175,7 +175,7 @@ extension Observation {
     }
     var noLease: Observation { with { $0.lease = .none } }
     func busy(_ job: Job, for time: Duration = .seconds(1), isPastReturn: Bool = false) -> Observation {
-        with { $0.job = JobUnderway(job: job, since: .start - time, isPastReturn: isPastReturn) }
+        with { $0.job = RunningJob(job: job, since: .start - time, isIrreversible: isPastReturn) }
     }
     /// The cluster is on this timeline, as its history says.
     func history(_ timeline: UInt32, by maker: MemberName? = nil, _ time: String? = nil) -> Observation {
@@ -192,33 +192,33 @@ extension Observation {
     /// Our history file says where our timeline, the second one, began.
     func begun(at switchpoint: UInt64, _ time: String? = nil) -> Observation {
         with {
-            $0.ownBeginning = .init(
+            $0.timelineOrigin = .init(
                 timeline: Timeline(1), switchpoint: LSN(switchpoint), reason: "no recovery target", time: time)
         }
     }
 
-    var control: ControlData? { if case .holds(let control) = directory { control } else { nil } }
+    var control: ControlData? { if case .initialized(let control) = directory { control } else { nil } }
     func control(_ change: (inout ControlData) -> Void) -> Observation {
         guard var control else { return self }
         change(&control)
-        return with { $0.directory = .holds(control) }
+        return with { $0.directory = .initialized(control) }
     }
     var foreign: Observation { control { $0.systemIdentifier = .foreign } }
 }
 
-extension StoreFailure {
-    static let noAnswer = StoreFailure(.unreachable, "127.0.0.1:2379 did not answer in time")
+extension DCSError {
+    static let noAnswer = DCSError(.unreachable, "127.0.0.1:2379 did not answer in time")
 }
 
 extension FailsafeReply {
     static func accepted(_ name: MemberName, at position: UInt64? = nil, for time: Duration? = nil) -> FailsafeReply {
-        FailsafeReply(name: name, answer: .accepted(position.map { LSN($0) }, for: time))
+        FailsafeReply(name: name, response: .accepted(position.map { LSN($0) }, for: time))
     }
     static func refused(_ name: MemberName) -> FailsafeReply {
-        FailsafeReply(name: name, answer: .refused("Running as a leader"))
+        FailsafeReply(name: name, response: .refused("Running as a leader"))
     }
     static func silent(_ name: MemberName) -> FailsafeReply {
-        FailsafeReply(name: name, answer: .silent("no answer in time"))
+        FailsafeReply(name: name, response: .unreachable("no answer in time"))
     }
 }
 
@@ -226,18 +226,18 @@ extension PeerStatus {
     static func standby(_ name: MemberName, at position: UInt64 = 100, timeline: UInt32? = 1) -> PeerStatus {
         PeerStatus(
             name: name,
-            answer: PeerAnswer(
+            response: PeerResponse(
                 isInRecovery: true, position: LSN(position), timeline: timeline.map { Timeline($0) }))
     }
     static func primary(_ name: MemberName, at position: UInt64 = 100) -> PeerStatus {
         PeerStatus(
-            name: name, answer: PeerAnswer(isInRecovery: false, position: LSN(position), timeline: Timeline(1)))
+            name: name, response: PeerResponse(isInRecovery: false, position: LSN(position), timeline: Timeline(1)))
     }
-    static func silent(_ name: MemberName) -> PeerStatus { PeerStatus(name: name, answer: nil) }
+    static func silent(_ name: MemberName) -> PeerStatus { PeerStatus(name: name, response: nil) }
 
-    func with(_ change: (inout PeerAnswer) -> Void) -> PeerStatus {
-        guard var answer else { return self }
-        change(&answer)
-        return PeerStatus(name: name, answer: answer)
+    func with(_ change: (inout PeerResponse) -> Void) -> PeerStatus {
+        guard var response else { return self }
+        change(&response)
+        return PeerStatus(name: name, response: response)
     }
 }

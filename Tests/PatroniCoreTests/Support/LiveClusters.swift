@@ -10,7 +10,7 @@ extension LiveCluster {
     /// Commits wait for one of them; sealed failover is possible.
     static func synchronous(_ mode: SynchronousMode = .on, _ standbys: [MemberName] = ["beta"]) -> LiveCluster {
         var cluster = Cluster.healthy
-        for index in cluster.members.indices { cluster.members[index].sealing = SealingNotice() }
+        for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
         cluster.sync = SyncState(
             leader: "alpha", quorum: mode == .quorum ? standbys.count - 1 : 0, standbys: standbys,
             version: KeyVersion(5))

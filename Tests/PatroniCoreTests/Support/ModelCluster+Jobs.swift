@@ -6,7 +6,7 @@
 
 extension ModelCluster {
     mutating func begin(_ job: Job, _ index: Int) {
-        members[index].job = JobUnderway(job: job, since: now)
+        members[index].job = RunningJob(job: job, since: now)
         members[index].jobEnds = now + duration(of: job)
         switch job {
         case .start(.primary): members[index].server = .starting(asPrimary: true)
@@ -37,10 +37,10 @@ extension ModelCluster {
         members[index].job = nil
         members[index].nextTurn = now
         let outcome = end(job, index)
-        members[index].memory.ended(job.job, outcome, at: now, settings: member.settings)
+        members[index].memory.recordJobEnd(job.job, outcome, at: now, settings: member.settings)
     }
 
-    private mutating func end(_ job: JobUnderway, _ index: Int) -> JobOutcome {
+    private mutating func end(_ job: RunningJob, _ index: Int) -> JobOutcome {
         let name = members[index].name
         switch job.job {
         case .bootstrapStandbyLeader: return .failed("this model has no other cluster")
@@ -111,7 +111,7 @@ extension ModelCluster {
         case .immediate:
             if members[index].canReachStore { release(index) }
             members[index].lease = .none
-        case .immediateWithoutKey, .offline, .toStandbyCluster: members[index].lease = .none
+        case .immediateWithoutLock, .offline, .toStandbyCluster: members[index].lease = .none
         }
     }
 
@@ -135,7 +135,7 @@ extension ModelCluster {
         guard !self[name].isAlive else { return }
         self[name].isAlive = true
         self[name].aliveSince = now
-        self[name].memory = Memory()
+        self[name].memory = RuleMemory()
         self[name].lease = .none
         self[name].lastClusterWithLeader = nil
         self[name].failsafeMap = FailsafeMap()

@@ -114,7 +114,7 @@ struct ModelCluster {
     private mutating func turn(_ index: Int) {
         let member = members[index]
         if member.canReachStore { readStore(index) }
-        var turn = Turn(observation(index), member.memory)
+        var turn = Cycle(observation(index), member.memory)
         var again: Duration?
         deciding: while true {
             let verdict = turn.next()
@@ -122,20 +122,20 @@ struct ModelCluster {
             members[index].memory = turn.memory
             switch verdict.decision {
             case .ask(.statusOfPeers):
-                turn.learn(
+                turn.record(
                     .peers(
-                        Situation.others(
+                        Situation.otherMembers(
                             cluster: store, last: member.lastClusterWithLeader, me: member.name,
                             isFailsafe: member.settings.isFailsafeModeEnabled
                         )
-                        .map { PeerStatus(name: $0.name, answer: self[$0.name].answer(at: now)) }))
+                        .map { PeerStatus(name: $0.name, response: self[$0.name].answer(at: now)) }))
             // Nobody takes part in sealed failover here; the simulator has it.
-            case .ask(.whoHears): turn.learn(.hearing([]))
-            case .ask(.liveness): turn.learn(.liveness(.noSign))
-            case .ask(.failsafe(let circle, by: _)): turn.learn(askFailsafe(circle, index))
+            case .ask(.leaderReachability): turn.record(.membersReachingLeader([]))
+            case .ask(.liveness): turn.record(.liveness(.noSign))
+            case .ask(.failsafe(let circle, by: _)): turn.record(askFailsafe(circle, index))
             case .ask(.upstream(let target)):
-                turn.learn(.upstream(members[index].upstream == target ? .asWanted : .needsReload))
-            case .act(let action, _): turn.learn(perform(action, index))
+                turn.record(.upstream(members[index].upstream == target ? .upToDate : .needsReload))
+            case .act(let action, _): turn.record(perform(action, index))
             case .settled(let reason, let pause):
                 members[index].lastReason = reason
                 if reason == .tooManySteps { violations.append("\(member.name): a turn without an end") }
@@ -166,16 +166,16 @@ struct ModelCluster {
         }
     }
 
-    private mutating func perform(_ action: Action, _ index: Int) -> Learned {
+    private mutating func perform(_ action: Action, _ index: Int) -> StepResult {
         let member = members[index]
         guard member.canReachStore || !action.needsStore else {
             switch action {
-            case .renewLeaderKey, .acquireLeaderKey: return .leaderKey(action, .unknown(.noAnswer), member.lease)
+            case .renewLeaderLock, .acquireLeaderLock: return .leaderLock(action, .unknown(.noAnswer), member.lease)
             default: return .written(action, .unknown(.noAnswer))
             }
         }
         switch action {
-        case .renewLeaderKey, .acquireLeaderKey: return leaderKey(action, index)
+        case .renewLeaderLock, .acquireLeaderLock: return leaderKey(action, index)
         case .claimInitialize:
             guard store.initialize == .absent else { return .written(action, .conflict) }
             store.initialize = .inProgress
@@ -188,12 +188,12 @@ struct ModelCluster {
             if case .starting = members[index].server { members[index].server = .stopped }
             members[index].nextTurn = now
             return .done(action)
-        case .takeOver, .reclaimLeaderKey: return .leaderKey(action, .lostTo(nil), .none)
+        case .takeOver, .reclaimLeaderLock: return .leaderLock(action, .lostTo(nil), .none)
         case .repairRestoredKeys: break
-        case .announce, .assume, .recordHistory, .resumeReplay, .seal, .leaveUpstream:
+        case .announce, .assumeInitialRole, .recordHistory, .resumeReplay, .seal, .disconnectUpstream:
             if action == .recordHistory { recordHistory(member) }
             return .done(action)
-        case .releaseLeaderKey:
+        case .releaseLeaderLock:
             release(index)
             return .written(action, .written(nil))
         case .clearFailoverRequest: change { $0.failover = nil }
@@ -205,18 +205,18 @@ struct ModelCluster {
         return .written(action, .written(nil))
     }
 
-    private mutating func leaderKey(_ action: Action, _ index: Int) -> Learned {
+    private mutating func leaderKey(_ action: Action, _ index: Int) -> StepResult {
         let name = members[index].name
-        let isFree = store.isUnlocked && action == .acquireLeaderKey
+        let isFree = store.isUnlocked && action == .acquireLeaderLock
         guard isFree || store.leader?.name == name else {
             members[index].lease = .none
-            return .leaderKey(action, .lostTo(store.leader?.name), .none)
+            return .leaderLock(action, .lostTo(store.leader?.name), .none)
         }
         members[index].failsafe.promise = nil
         keyExpires = now + members[index].settings.ttl
         members[index].lease = .held(until: keyExpires)
         change { $0.leader = Leader(name: name) }
-        return .leaderKey(action, .held, members[index].lease)
+        return .leaderLock(action, .held, members[index].lease)
     }
 
     mutating func release(_ index: Int) {

@@ -8,9 +8,9 @@ struct ModelMember {
     enum Server: Hashable { case stopped, starting(asPrimary: Bool), primary, standby }
 
     let name: MemberName
-    var memory = Memory()
+    var memory = RuleMemory()
     var lease = Lease.none
-    var job: JobUnderway?
+    var job: RunningJob?
     var jobEnds = Moment.start
     var lastClusterWithLeader: Cluster?
     var server = Server.stopped
@@ -61,7 +61,7 @@ struct ModelMember {
             }
         var control = ControlData.make(state)
         control.timeline = Timeline(log.timeline)
-        return .holds(control)
+        return .initialized(control)
     }
 
     var published: Member {
@@ -79,10 +79,10 @@ struct ModelMember {
     }
 
     /// What it tells others that ask.
-    func answer(at now: Moment) -> PeerAnswer? {
+    func answer(at now: Moment) -> PeerResponse? {
         guard answersRequests(at: now) else { return nil }
         let runs = server == .primary || server == .standby
-        return PeerAnswer(
+        return PeerResponse(
             isInRecovery: server != .primary, position: runs ? LSN(log.position) : nil,
             timeline: Timeline(log.timeline), tags: tags)
     }

@@ -51,7 +51,7 @@ extension SeededRandom {
             var control = ControlData.make(pick(states), identifier: chance(90) ? .ours : .foreign)
             control.timeline = timeline()
             control.allowsRewind = chance(60)
-            return .holds(control)
+            return .initialized(control)
         }
     }
 
@@ -103,7 +103,7 @@ extension SeededRandom {
 
     mutating func failsafe() -> FailsafeView {
         FailsafeView(
-            circle: maybe(60, ["gamma": "http://gamma:8008/patroni"]),
+            peers: maybe(60, ["gamma": "http://gamma:8008/patroni"]),
             promise: maybe(40, FailsafePromise(leader: pick(Self.names), until: moment(-5...20))),
             lastLeader: maybe(40, .init(name: pick(Self.names), at: moment(-30...0))),
             startedAt: maybe(60, moment(-40...0)))
@@ -112,7 +112,7 @@ extension SeededRandom {
     mutating func job() -> Job {
         pick([
             .bootstrap, .clone(from: .leader("alpha")), .start(.primary), .start(.standby(.nobody)), .promote,
-            .demote(.offline), .demote(.immediate), .demote(.immediateWithoutKey), .demote(.graceful(.switchover())),
+            .demote(.offline), .demote(.immediate), .demote(.immediateWithoutLock), .demote(.graceful(.switchover())),
             .restart(startTimeout: maybe(50, .seconds(10))), .reinitialize(from: .leader("alpha")),
             .checkDivergence(from: "alpha"), .rewind(from: "alpha"), .follow(.member("alpha"), restart: true),
             .start(.standbyLeader), .checkDivergence(from: .remote), .demote(.toStandbyCluster),
@@ -122,10 +122,10 @@ extension SeededRandom {
     mutating func observation() -> Observation {
         var now = Observation(
             now: .start, wallTime: .noon, me: pick(Self.names), tags: tags(), settings: settings(),
-            store: chance(85) ? .cluster(cluster()) : .silent(.noAnswer), lastClusterWithLeader: maybe(60, cluster()),
+            dcs: chance(85) ? .cluster(cluster()) : .unreachable(.noAnswer), lastClusterWithLeader: maybe(60, cluster()),
             directory: directory(), server: server())
         if chance(25) {
-            now.job = JobUnderway(job: job(), since: moment(-400...0), isPastReturn: chance(40))
+            now.job = RunningJob(job: job(), since: moment(-400...0), isIrreversible: chance(40))
         }
         if chance(60) { now.lease = .held(until: moment(-10...30)) }
         now.mayBootstrap = chance(80)
@@ -133,37 +133,37 @@ extension SeededRandom {
         now.watchdogProblem = maybe(10, "gone")
         if now.settings.isFailsafeModeEnabled { now.failsafe = failsafe() }
         if chance(30), let timeline = now.server.running?.timeline, timeline > Timeline(1) {
-            now.ownBeginning = .init(
+            now.timelineOrigin = .init(
                 timeline: Timeline(timeline.rawValue - 1), switchpoint: LSN(pick([50, 60])), reason: "")
         }
         return now
     }
 
-    mutating func memory() -> Memory {
-        var memory = Memory()
+    mutating func memory() -> RuleMemory {
+        var memory = RuleMemory()
         memory.role = pick([.primary, .replica, .demoted, .uninitialized, .standbyLeader])
         memory.divergence = pick([
-            .unchecked, .none, .diverged, .unknown("timeout"), .rewindFailed("exit code 1"), .needsCopy("forked"),
+            .unchecked, .none, .diverged, .unknown("timeout"), .rewindFailed("exit code 1"), .needsReinit("forked"),
         ])
-        memory.bootstrap = chance(85) ? .notOurs : pick([.running, .finished, .failed("initdb failed")])
-        memory.startFailure = maybe(15, .init(why: "x", at: moment(-20...0)))
-        memory.cloneFailure = maybe(15, .init(why: "x", at: moment(-20...0)))
+        memory.bootstrap = chance(85) ? .inactive : pick([.running, .finished, .failed("initdb failed")])
+        memory.startFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
+        memory.cloneFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
         memory.stoppedSince = maybe(50, moment(-30...0))
         memory.startingSince = maybe(50, moment(-400...0))
         memory.unresponsiveSince = maybe(50, moment(-60...0))
-        memory.noRaceUntil = maybe(15, moment(-10...30))
+        memory.raceBackoffUntil = maybe(15, moment(-10...30))
         memory.unlockedSince = maybe(50, moment(-60...0))
         memory.target = maybe(40, pick([.nobody, .member("alpha")]))
         memory.earlierPosition = maybe(50, LSN(position()))
         memory.retargetedAt = maybe(30, moment(-20...0))
         memory.comparedAt = maybe(50, moment(-20...0))
-        memory.followed = maybe(60, .init(leader: pick(Self.names), timeline: nil))
+        memory.lastFollowed = maybe(60, .init(leader: pick(Self.names), timeline: nil))
         return memory
     }
 
     mutating func world() -> World {
         var world = World()
-        let outcomes: [LeaderKeyOutcome] = [.held, .held, .held, .lostTo("gamma"), .lostTo(nil), .unknown(.noAnswer)]
+        let outcomes: [LeaderLockOutcome] = [.held, .held, .held, .lostTo("gamma"), .lostTo(nil), .unknown(.noAnswer)]
         world.renewal = pick(outcomes)
         world.acquisition = pick(outcomes)
         world.claim = pick([.written(nil), .conflict, .unknown(.noAnswer)])
@@ -171,7 +171,7 @@ extension SeededRandom {
         world.failsafe = [
             pick([.accepted("gamma"), .accepted("gamma", for: .seconds(5)), .refused("gamma"), .silent("gamma")])
         ]
-        world.upstream = pick([.asWanted, .needsReload, .needsRestart])
+        world.upstream = pick([.upToDate, .needsReload, .needsRestart])
         world.peers = Self.names.map { name in
             switch number(0...3) {
             case 0: .silent(name)

@@ -11,17 +11,17 @@ struct World: Sendable, Hashable {
     var peers: [PeerStatus] = [.silent("alpha"), .standby("beta"), .standby("gamma")]
     var hearing: [MemberName] = []
     var liveness = Liveness.noSign
-    var upstream: UpstreamState = .asWanted
+    var upstream: UpstreamState = .upToDate
     var failsafe: [FailsafeReply] = [.accepted("beta"), .accepted("gamma")]
     /// How long each question and each deed takes.
     var takes: Duration = .zero
-    var renewal: LeaderKeyOutcome = .held
-    var acquisition: LeaderKeyOutcome = .held
+    var renewal: LeaderLockOutcome = .held
+    var acquisition: LeaderLockOutcome = .held
     var claim: WriteOutcome = .written(nil)
 
-    func answer(_ decision: Decision, for now: Observation) -> Learned? {
+    func answer(_ decision: Decision, for now: Observation) -> StepResult? {
         let fresh = Lease.held(until: now.now + now.settings.ttl)
-        func lease(_ outcome: LeaderKeyOutcome) -> Lease {
+        func lease(_ outcome: LeaderLockOutcome) -> Lease {
             switch outcome {
             case .held: fresh
             case .lostTo: .none
@@ -30,23 +30,23 @@ struct World: Sendable, Hashable {
         }
         switch decision {
         case .ask(.liveness): return .liveness(liveness)
-        case .ask(.whoHears): return .hearing(hearing)
-        case .act(.takeOver, _): return .leaderKey(.takeOver, acquisition, lease(acquisition))
-        case .act(.reclaimLeaderKey, _): return .leaderKey(.reclaimLeaderKey, acquisition, lease(acquisition))
+        case .ask(.leaderReachability): return .membersReachingLeader(hearing)
+        case .act(.takeOver, _): return .leaderLock(.takeOver, acquisition, lease(acquisition))
+        case .act(.reclaimLeaderLock, _): return .leaderLock(.reclaimLeaderLock, acquisition, lease(acquisition))
         case .ask(.statusOfPeers): return .peers(peers.filter { $0.name != now.me })
         case .ask(.upstream): return .upstream(upstream)
         case .ask(.failsafe):
-            let answers = FailsafeAnswers(failsafe)
+            let answers = FailsafeResponses(failsafe)
             return .failsafe(
                 answers,
-                answers.prolonged(
-                    now.lease, askedAt: now.now, answeredAt: now.now + takes, now.settings))
-        case .act(.renewLeaderKey, _): return .leaderKey(.renewLeaderKey, renewal, lease(renewal))
-        case .act(.acquireLeaderKey, _): return .leaderKey(.acquireLeaderKey, acquisition, lease(acquisition))
+                answers.extendedLease(
+                    now.lease, sentAt: now.now, receivedAt: now.now + takes, now.settings))
+        case .act(.renewLeaderLock, _): return .leaderLock(.renewLeaderLock, renewal, lease(renewal))
+        case .act(.acquireLeaderLock, _): return .leaderLock(.acquireLeaderLock, acquisition, lease(acquisition))
         case .act(.claimInitialize, _): return .written(.claimInitialize, claim)
         case .act(let action, _):
             switch action {
-            case .recordHistory, .announce, .assume, .begin, .cancelJob, .seal: return .done(action)
+            case .recordHistory, .announce, .assumeInitialRole, .begin, .cancelJob, .seal: return .done(action)
             default: return .written(action, .written(nil))
             }
         case .settled, .halt, .withdraw: return nil
@@ -65,12 +65,12 @@ enum Then: Sendable, Hashable {
 struct Transcript: Sendable {
     var path: [String] = []
     var decisions: [Decision] = []
-    var turn: Turn
+    var turn: Cycle
 
     /// Actions in order, without renewing the key, which every leader does, and without jobs.
     var deeds: [Action] {
         decisions.compactMap { decision in
-            guard case .act(let action, _) = decision, action != .renewLeaderKey else { return nil }
+            guard case .act(let action, _) = decision, action != .renewLeaderLock else { return nil }
             if case .begin = action { return nil }
             return action
         }
@@ -93,15 +93,15 @@ struct Transcript: Sendable {
 
     /// Drives a turn until it settles.
     static func of(
-        _ now: Observation, _ memory: Memory = Memory(), _ world: World = World(), tables: [RuleTable] = Rules.tables
+        _ now: Observation, _ memory: RuleMemory = RuleMemory(), _ world: World = World(), tables: [RuleTable] = Rules.tables
     ) -> Transcript {
-        var transcript = Transcript(turn: Turn(now, memory))
+        var transcript = Transcript(turn: Cycle(now, memory))
         while true {
             let verdict = transcript.turn.next(tables)
             transcript.path.append(verdict.rule)
             transcript.decisions.append(verdict.decision)
             guard let learned = world.answer(verdict.decision, for: transcript.turn.observation) else { break }
-            transcript.turn.learn(learned, at: transcript.turn.observation.now + world.takes)
+            transcript.turn.record(learned, at: transcript.turn.observation.now + world.takes)
         }
         return transcript
     }
@@ -111,14 +111,14 @@ struct Transcript: Sendable {
 struct Row: Sendable, CustomTestStringConvertible {
     var sentence: String
     var now: Observation
-    var memory = Memory()
+    var memory = RuleMemory()
     var world = World()
     var rule: String
     var deeds: [Action]
     var then: Then
 
     init(
-        _ sentence: String, _ now: Observation, memory: (inout Memory) -> Void = { _ in },
+        _ sentence: String, _ now: Observation, memory: (inout RuleMemory) -> Void = { _ in },
         world: (inout World) -> Void = { _ in }, fires rule: String, doing deeds: [Action] = [], then: Then
     ) {
         self.sentence = sentence
@@ -150,16 +150,16 @@ struct Row: Sendable, CustomTestStringConvertible {
     }
 }
 
-extension Memory {
+extension RuleMemory {
     /// A member that has been running as a primary.
-    mutating func wasPrimary() { announced(.primary) }
+    mutating func wasPrimary() { recordRole(.primary) }
     mutating func wasDemoted(secondsAgo: Int = 0) {
-        ended(.demote(.immediateWithoutKey), .succeeded, at: .start - .seconds(secondsAgo), settings: ClusterSettings())
+        recordJobEnd(.demote(.immediateWithoutLock), .succeeded, at: .start - .seconds(secondsAgo), settings: ClusterSettings())
     }
     mutating func found(_ divergence: Divergence, secondsAgo: Int = 0) {
-        ended(
+        recordJobEnd(
             .checkDivergence(from: "alpha"), .divergence(divergence), at: .start - .seconds(secondsAgo),
             settings: ClusterSettings())
-        followed = Followed(leader: "alpha", timeline: nil)
+        lastFollowed = LeaderTimeline(leader: "alpha", timeline: nil)
     }
 }

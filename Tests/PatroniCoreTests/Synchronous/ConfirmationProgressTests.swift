@@ -23,8 +23,8 @@ import Testing
 
     private func machine() -> SynchronousReplication {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
-        machine.namesWereSet(.all(["beta"]))
+        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordNamesApplied(.all(["beta"]))
         return machine
     }
 
@@ -36,10 +36,10 @@ import Testing
         #expect(machine.step(view(at: 0, end: 100, beta: 100, gamma: 100)) == .steady)
         #expect(machine.step(view(at: 100, end: 200, beta: 100, gamma: 200)) == .steady)
         #expect(machine.step(view(at: 114, end: 300, beta: 100, gamma: 300)) == .steady)
-        #expect(!machine.progress.isStalled("beta"))
+        #expect(!machine.stallDetector.isStalled("beta"))
         #expect(machine.step(view(at: 115, end: 300, beta: 100, gamma: 300)) == withoutBeta)
-        #expect(machine.progress.isStalled("BETA"))
-        #expect(machine.progress.stalled == ["beta"])
+        #expect(machine.stallDetector.isStalled("BETA"))
+        #expect(machine.stallDetector.stalled == ["beta"])
     }
 
     @Test func `with nothing to confirm nobody is slow`() {
@@ -62,18 +62,18 @@ import Testing
         _ = machine.step(view(at: 0, end: 200, beta: 100))
         _ = machine.step(view(at: 15, end: 300, beta: 100))
         _ = machine.step(view(at: 16, end: 400, beta: 299))
-        #expect(machine.progress.isStalled("beta"))
+        #expect(machine.stallDetector.isStalled("beta"))
         _ = machine.step(view(at: 17, end: 400, beta: 300))
-        #expect(!machine.progress.isStalled("beta"))
+        #expect(!machine.stallDetector.isStalled("beta"))
     }
 
     @Test func `a new stream begins anew`() {
         var machine = machine()
         _ = machine.step(view(at: 0, end: 200, beta: 100))
         _ = machine.step(view(at: 15, end: 200, beta: 100))
-        #expect(machine.progress.isStalled("beta"))
+        #expect(machine.stallDetector.isStalled("beta"))
         _ = machine.step(view(at: 16, end: 200, beta: nil))
-        #expect(!machine.progress.isStalled("beta"))
+        #expect(!machine.stallDetector.isStalled("beta"))
     }
 
     @Test func `in strict mode it stays when nobody can take its place`() {
@@ -81,14 +81,14 @@ import Testing
         let strict: (inout ClusterSettings) -> Void = { $0.isSynchronousModeStrict = true }
         #expect(machine.step(view(at: 0, end: 200, beta: 100, change: strict)) == .steady)
         #expect(machine.step(view(at: 15, end: 200, beta: 100, change: strict)) == .steady)
-        #expect(machine.progress.isStalled("beta"))
+        #expect(machine.stallDetector.isStalled("beta"))
         #expect(machine.step(view(at: 16, end: 200, beta: 100, gamma: 200, change: strict)) == withoutBeta)
     }
 
     @Test func `quorum commit goes on without it as well`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
-        machine.namesWereSet(.any(1, of: ["beta", "gamma"]))
+        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordNamesApplied(.any(1, of: ["beta", "gamma"]))
         func view(at seconds: Int) -> View {
             var view = View.make(
                 listed: ["beta", "gamma"], names: "ANY 1 (beta,gamma)",

@@ -21,7 +21,7 @@ private enum Small {
                                     body(
                                         QuorumState(
                                             voters: voters, quorum: quorum, count: count, names: synchronous,
-                                            confirmed: confirmed, active: active, wanted: wanted))
+                                            confirmed: confirmed, active: active, desiredCount: wanted))
                                 }
                             }
                         }
@@ -112,7 +112,7 @@ extension QuorumState {
             }
             #expect(steps < 8, "\(start)")
             #expect(state.voters == start.active && state.names == start.active)
-            #expect(state.count == min(start.wanted, start.active.count))
+            #expect(state.count == min(start.desiredCount, start.active.count))
             #expect(state.quorum == start.active.count - state.count)
         }
     }
@@ -120,7 +120,7 @@ extension QuorumState {
     @Test func `the new primary's first state is safe, for old commits and for its own`() {
         var commits = 0
         Small.states { state in
-            guard state.isSafe, state.active.isEmpty, state.wanted == 1 else { return }
+            guard state.isSafe, state.active.isEmpty, state.desiredCount == 1 else { return }
             let old = SyncState(
                 leader: "l", quorum: state.quorum, standbys: state.voters.sorted().map { MemberName($0) })
             for winner in Small.names + ["l"] {
@@ -152,7 +152,7 @@ extension QuorumState {
     ) -> QuorumState {
         QuorumState(
             voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names, active: active,
-            wanted: wanted)
+            desiredCount: wanted)
     }
 
     @Test func `a standby that is gone lowers the quorum: PostgreSQL first, then the key (HA-205)`() {

@@ -27,8 +27,8 @@ import Testing
 
     private func machine(_ view: View) -> SynchronousReplication {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
-        machine.namesWereSet(SynchronousNames(parsing: view.status.names) ?? .nobody)
+        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordNamesApplied(SynchronousNames(parsing: view.status.names) ?? .noStandby)
         return machine
     }
 
@@ -62,30 +62,30 @@ import Testing
 
     @Test func `a write without an answer is settled before anything is built on the key`() {
         var machine = SynchronousReplication()
-        machine.learned(.unknown(.noAnswer))
+        machine.recordWrite(.unknown(.noAnswer))
         let now = view(["beta", "gamma"], quorum: 1, names: "ANY 1 (beta,gamma)")
-        #expect(machine.step(now) == publish(["beta", "gamma"], 1, .settling))
+        #expect(machine.step(now) == publish(["beta", "gamma"], 1, .invalidatingPendingWrite))
     }
 
     @Test func `names that somebody else left are ordered once more before the key changes`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         let now = view(["beta"], names: "ANY 1 (beta)")
         #expect(machine.step(now) == .setNames(.any(1, of: ["beta"])))
-        machine.namesWereSet(.any(1, of: ["beta"]))
+        machine.recordNamesApplied(.any(1, of: ["beta"]))
         #expect(machine.step(now) == publish(["beta", "gamma"], 1))
     }
 
     @Test func `names that are ordered and not in force yet are ordered again`() {
         let now = view(["beta", "gamma"], quorum: 1, names: "ANY 1 (beta,gamma)")
         var machine = machine(now)
-        machine.namesWereSet(.any(2, of: ["beta", "gamma"]))
+        machine.recordNamesApplied(.any(2, of: ["beta", "gamma"]))
         #expect(machine.step(now) == .setNames(.any(2, of: ["beta", "gamma"])))
     }
 
     @Test func `an old look at the key is passed over`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(9)))
+        machine.recordWrite(.written(KeyVersion(9)))
         #expect(machine.step(view(["beta"], names: "ANY 1 (beta)")) == .wait)
     }
 
@@ -93,7 +93,7 @@ import Testing
         let now = view(["beta", "gamma"], names: "ANY 1 (beta,gamma)")
         #expect(step(now) == publish(["beta", "gamma"], 1, .mismatch))
         var unsure = SynchronousReplication()
-        unsure.learned(.written(KeyVersion(7)))
+        unsure.recordWrite(.written(KeyVersion(7)))
         #expect(unsure.step(now) == publish([], 0, .mismatch))
     }
 
@@ -106,7 +106,7 @@ import Testing
             ["beta", "gamma"], quorum: 1, names: "ANY 1 (beta,gamma)", streams: [.of("beta", "quorum", at: 150)])
         now.status.position = LSN(200)
         #expect(machine.step(now) == .setNames(.any(1, of: ["beta"])))
-        machine.namesWereSet(.any(1, of: ["beta"]))
+        machine.recordNamesApplied(.any(1, of: ["beta"]))
         now.status.names = "ANY 1 (beta)"
         #expect(machine.step(now) == .wait)
         now.status.streams = [.of("beta", "quorum", at: 200)]
@@ -115,9 +115,9 @@ import Testing
 
     @Test func `with nobody there commits wait for nobody, strictly for anybody (HA-188)`() {
         #expect(step(view(["beta"], names: "ANY 1 (beta)", streams: [])) == publish([], 0))
-        #expect(step(view(names: "ANY 1 (beta)", streams: [])) == .setNames(.nobody))
+        #expect(step(view(names: "ANY 1 (beta)", streams: [])) == .setNames(.noStandby))
         let strict = step(view(names: "ANY 1 (beta)", streams: []) { $0.isSynchronousModeStrict = true })
-        #expect(strict == .setNames(SynchronousNames(parsing: "ANY 1 (*)") ?? .nobody))
+        #expect(strict == .setNames(SynchronousNames(parsing: "ANY 1 (*)") ?? .noStandby))
         #expect(step(view(names: "ANY 1 (*)", streams: []) { $0.isSynchronousModeStrict = true }) == .steady)
     }
 
@@ -127,7 +127,7 @@ import Testing
         now.graceUntil = .start + .seconds(5)
         #expect(step(now) == .wait)
         now.now = .start + .seconds(5)
-        #expect(step(now) == .setNames(.nobody))
+        #expect(step(now) == .setNames(.noStandby))
     }
 
     @Test func `but not for who does not run`() {
@@ -215,23 +215,23 @@ import Testing
 
     @Test func `whose first commits may not wait promises nothing for them`() {
         let old = SyncState(leader: "alpha", standbys: ["beta", "gamma"], version: KeyVersion(7))
-        let takeover = QuorumTakeover(old.promised(false), me: "beta")
+        let takeover = QuorumTakeover(old.publishable(isReady: false), me: "beta")
         #expect(takeover.sync == SyncState(leader: "beta", standbys: []))
         #expect(takeover.names == ["gamma"] && takeover.count == 1)
-        #expect(old.promised(true) == old && old.promised(false).version == old.version)
+        #expect(old.publishable(isReady: true) == old && old.publishable(isReady: false).version == old.version)
     }
 
     @Test func `nobody votes before commits have been seen to wait`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         let wanted = Step.setNames(.any(1, of: ["beta", "gamma"]))
         #expect(machine.step(view()) == wanted)
         // PostgreSQL shows them, and everybody has everything; its checkpointer is busy.
         for _ in 0..<3 {
-            machine.namesWereNotSet()
+            machine.recordNamesUnconfirmed()
             #expect(machine.step(view(names: "ANY 1 (beta,gamma)")) == wanted)
         }
-        machine.namesWereSet(.any(1, of: ["beta", "gamma"]))
+        machine.recordNamesApplied(.any(1, of: ["beta", "gamma"]))
         #expect(machine.step(view(names: "ANY 1 (beta,gamma)")) == publish(["beta", "gamma"], 1))
     }
 

@@ -33,8 +33,8 @@ struct QuorumWorld {
     var acknowledged: [Record] = []
     private var lastRecord: UInt32 = 0
     /// What stands in the leader's file, and what its processes have read.
-    var file = SynchronousNames.nobody
-    var inForce = SynchronousNames.nobody
+    var file = SynchronousNames.noStandby
+    var inForce = SynchronousNames.noStandby
     /// Commits wait at all: the checkpointer has read that there are names, when it had time to.
     private var commitsWait = false
     var stored = SyncState.none
@@ -73,7 +73,7 @@ struct QuorumWorld {
         case 10, 11: receive(name)
         case 12: acknowledge()
         case 13: inForce = file
-        case 14: if random.chance(50) { land() } else { commitsWait = file != .nobody }
+        case 14: if random.chance(50) { land() } else { commitsWait = file != .noStandby }
         case 15: if random.chance(20) { restartAgent() }
         case 16: nodes[random.pick(nodes.keys.sorted())]?.isReachable = random.chance(70)
         default:
@@ -112,7 +112,7 @@ struct QuorumWorld {
         guard let log = nodes[leader]?.log else { return }
         var reached = log.count
         if commitsWait, inForce.count > 0 {
-            let candidates = inForce.hasAnybody ? standbys : inForce.names.filter { $0 != leader }
+            let candidates = inForce.hasWildcard ? standbys : inForce.names.filter { $0 != leader }
             let positions = candidates.compactMap { nodes[$0] }.filter(\.isStreaming).map(\.log.count).sorted(by: >)
             reached = positions.count >= inForce.count ? positions[inForce.count - 1] : 0
         }
@@ -175,26 +175,26 @@ struct QuorumWorld {
         switch step {
         case .publish(let state, _):
             switch random.number(0...11) {
-            case 0: machine.learned(.unknown(.noAnswer))
+            case 0: machine.recordWrite(.unknown(.noAnswer))
             case 1:
                 late.append(LateWrite(state: state, ifVersion: read.version))
-                machine.learned(.unknown(.noAnswer))
+                machine.recordWrite(.unknown(.noAnswer))
             case 2:
                 _ = apply(state, read.version)
-                machine.learned(.unknown(.noAnswer))
+                machine.recordWrite(.unknown(.noAnswer))
             case 3:
                 // Written, and the agent is gone before it hears of it.
                 _ = apply(state, read.version)
                 restartAgent()
-            default: machine.learned(apply(state, read.version) ? .written(stored.version) : .conflict)
+            default: machine.recordWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
             }
         case .setNames(let names):
             file = names
-            if random.chance(50) { commitsWait = names != .nobody }
+            if random.chance(50) { commitsWait = names != .noStandby }
             if random.chance(5) {
                 restartAgent()
             } else {
-                if names == .nobody || commitsWait { machine.namesWereSet(names) } else { machine.namesWereNotSet() }
+                if names == .noStandby || commitsWait { machine.recordNamesApplied(names) } else { machine.recordNamesUnconfirmed() }
                 if random.chance(70) { inForce = file }
             }
         case .useConfigured, .steady, .wait: break
@@ -213,7 +213,7 @@ struct QuorumWorld {
         cluster.sync = stored
         cluster.status = ClusterStatus(position: .zero)
         var now = Observation.standby.with { $0.me = name }
-        now.store = .cluster(cluster)
+        now.dcs = .cluster(cluster)
         now.lastClusterWithLeader = cluster
         now.settings = settings
         now.tags = node.tags
@@ -224,7 +224,7 @@ struct QuorumWorld {
             return .standby(peer, at: UInt64(other.log.count) + 1, timeline: other.timeline)
                 .with { $0.tags = other.tags }
         }
-        return Transcript.of(now, Memory(), world).decisions.contains(.act(.acquireLeaderKey, because: .healthiest))
+        return Transcript.of(now, RuleMemory(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiest))
     }
 
     private func lacksCommits(_ name: MemberName) -> Bool {
@@ -263,7 +263,7 @@ struct QuorumWorld {
         let isReady = random.chance(70)
         let takeover =
             settings.synchronousMode == .quorum
-            ? QuorumTakeover(seen.promised(isReady), me: winner)
+            ? QuorumTakeover(seen.publishable(isReady: isReady), me: winner)
             : QuorumTakeover(SyncState(leader: winner, standbys: []), me: winner)
         guard apply(takeover.sync, seen.version) else { return }
         failovers += 1
@@ -274,9 +274,9 @@ struct QuorumWorld {
         lastRecord += 1
         let timeline = nodes[winner]?.timeline ?? 1
         nodes[winner]?.log.append(Record(number: lastRecord, timeline: timeline + 1))
-        file = takeover.count == 0 ? .nobody : .any(takeover.count, of: takeover.names)
+        file = takeover.count == 0 ? .noStandby : .any(takeover.count, of: takeover.names)
         inForce = file
-        commitsWait = isReady && file != .nobody
+        commitsWait = isReady && file != .noStandby
         machine = SynchronousReplication()
         read = stored
         if random.chance(30) { write() }
@@ -299,7 +299,7 @@ struct QuorumWorld {
 
     mutating func flow() {
         inForce = file
-        commitsWait = file != .nobody
+        commitsWait = file != .noStandby
         let log = nodes[leader]?.log ?? []
         for name in standbys { nodes[name]?.log = log }
     }

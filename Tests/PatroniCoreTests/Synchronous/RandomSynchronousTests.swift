@@ -25,8 +25,8 @@ private struct SynchronousModel {
     var position: UInt64 = 10
     var acknowledged: UInt64 = 0
     /// What stands in the file, and what the processes have read.
-    var file = SynchronousNames.nobody
-    var inForce = SynchronousNames.nobody
+    var file = SynchronousNames.noStandby
+    var inForce = SynchronousNames.noStandby
     /// Commits wait at all: the checkpointer has read that there are names, when it had time to.
     var commitsWait = false
     var stored = SyncState.none
@@ -59,7 +59,7 @@ private struct SynchronousModel {
         case 10, 11: receive(name)
         case 12: acknowledge()
         case 13: inForce = file
-        case 14: if random.chance(50) { land() } else { commitsWait = file != .nobody }
+        case 14: if random.chance(50) { land() } else { commitsWait = file != .noStandby }
         default: if random.chance(20) { restartAgent() }
         }
     }
@@ -75,7 +75,7 @@ private struct SynchronousModel {
             acknowledged = position
             return
         }
-        if inForce.hasAnybody {
+        if inForce.hasWildcard {
             acknowledged = max(acknowledged, standbys.values.filter(\.isStreaming).map(\.position).max() ?? 0)
             return
         }
@@ -135,23 +135,23 @@ private struct SynchronousModel {
         switch step {
         case .publish(let state, _):
             switch random.number(0...9) {
-            case 0: machine.learned(.unknown(StoreFailure(.unreachable, "")))
+            case 0: machine.recordWrite(.unknown(DCSError(.unreachable, "")))
             case 1:
                 late.append(LateWrite(state: state, ifVersion: read.version))
-                machine.learned(.unknown(StoreFailure(.unreachable, "")))
+                machine.recordWrite(.unknown(DCSError(.unreachable, "")))
             case 2:
                 _ = apply(state, read.version)
-                machine.learned(.unknown(StoreFailure(.unreachable, "")))
+                machine.recordWrite(.unknown(DCSError(.unreachable, "")))
             default:
-                machine.learned(apply(state, read.version) ? .written(stored.version) : .conflict)
+                machine.recordWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
             }
         case .setNames(let names):
             file = names
             if random.chance(70) { inForce = file }
-            if random.chance(50) { commitsWait = names != .nobody }
-            if names == .nobody || commitsWait { machine.namesWereSet(names) } else { machine.namesWereNotSet() }
+            if random.chance(50) { commitsWait = names != .noStandby }
+            if names == .noStandby || commitsWait { machine.recordNamesApplied(names) } else { machine.recordNamesUnconfirmed() }
         case .useConfigured:
-            file = .nobody
+            file = .noStandby
             machine = SynchronousReplication()
         case .steady, .wait: break
         }
@@ -205,7 +205,7 @@ private struct SynchronousModel {
             for _ in 0..<60 where step != .steady {
                 step = model.act()
                 model.inForce = model.file
-                model.commitsWait = model.file != .nobody
+                model.commitsWait = model.file != .noStandby
                 for name in model.standbys.keys { model.standbys[name]?.position = model.position }
             }
             #expect(step == .steady, "seed \(seed): \(model.trace.suffix(20).joined(separator: "\n"))")

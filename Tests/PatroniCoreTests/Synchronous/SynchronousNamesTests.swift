@@ -21,15 +21,15 @@ import Testing
     }
 
     @Test func `a star is anybody`() {
-        #expect(SynchronousNames.anybody.text == "*")
-        #expect(SynchronousNames(parsing: " * ")?.means(.anybody) == true)
+        #expect(SynchronousNames.anyStandby.text == "*")
+        #expect(SynchronousNames(parsing: " * ")?.isEquivalent(to: .anyStandby) == true)
         #expect(SynchronousNames(parsing: "*")?.waitsFor("beta") == false)
     }
 
     @Test func `what is written is understood again`() {
         for names in [[], ["beta"], ["beta", "gamma"], ["first"], [#"a"b"#, "c d", "e"]] as [[MemberName]] {
             let written = SynchronousNames.all(names)
-            #expect(SynchronousNames(parsing: written.text ?? "")?.means(written) == true, "\(written)")
+            #expect(SynchronousNames(parsing: written.text ?? "")?.isEquivalent(to: written) == true, "\(written)")
         }
     }
 

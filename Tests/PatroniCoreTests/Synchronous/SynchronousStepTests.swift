@@ -17,7 +17,7 @@ extension StandbyStream {
     /// Something that bears the name of a member and doesn't hold its slot.
     static func stranger(_ name: MemberName, _ syncState: String, at position: UInt64) -> StandbyStream {
         var stream = of(name, syncState, at: position)
-        stream.isStranger = true
+        stream.isImpostor = true
         return stream
     }
 }
@@ -46,10 +46,10 @@ extension SynchronousReplication.View {
     /// The step of an agent all of whose writes have been answered.
     private func step(_ view: View) -> Step {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         // What is in force has been ordered by this agent, and it has had a look since.
-        let names = SynchronousNames(parsing: view.status.names) ?? .nobody
-        machine.namesWereSet(names)
+        let names = SynchronousNames(parsing: view.status.names) ?? .noStandby
+        machine.recordNamesApplied(names)
         return machine.step(view)
     }
 
@@ -96,7 +96,7 @@ extension SynchronousReplication.View {
 
     @Test func `the list shrinks before PostgreSQL waits for fewer`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         let gone: [StandbyStream] = [.of("gamma")]
         #expect(machine.step(.make(listed: ["beta"], names: "beta", streams: gone)) == publish([], .shrinking))
         #expect(machine.step(.make(names: "beta", streams: gone)) == .setNames(.all(["gamma"])))
@@ -104,10 +104,10 @@ extension SynchronousReplication.View {
 
     @Test func `a write without an answer is outrun before PostgreSQL waits for fewer`() {
         var machine = SynchronousReplication()
-        machine.learned(.unknown(StoreFailure(.unreachable, "")))
+        machine.recordWrite(.unknown(DCSError(.unreachable, "")))
         let gone: [StandbyStream] = [.of("gamma")]
-        #expect(machine.step(.make(names: "beta", streams: gone)) == publish([], .settling))
-        machine.learned(.written(KeyVersion(8)))
+        #expect(machine.step(.make(names: "beta", streams: gone)) == publish([], .invalidatingPendingWrite))
+        machine.recordWrite(.written(KeyVersion(8)))
         var view = View.make(names: "beta", streams: gone)
         #expect(machine.step(view) == .wait, "the picture of the store is older than what was written")
         view.sync.version = KeyVersion(8)
@@ -120,24 +120,24 @@ extension SynchronousReplication.View {
 
     @Test func `what another agent may just have ordered is ordered once more`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         let view = View.make(listed: ["beta"], names: "beta", streams: [.of("beta", "sync")])
         #expect(machine.step(view) == .setNames(.all(["beta"])))
-        machine.namesWereSet(.all(["beta"]))
+        machine.recordNamesApplied(.all(["beta"]))
         #expect(machine.step(view) == .steady)
     }
 
     @Test func `nobody is listed before commits have been seen to wait`() {
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
+        machine.recordWrite(.written(KeyVersion(7)))
         #expect(machine.step(.make()) == .setNames(.all(["beta"])))
         // PostgreSQL shows the name, and beta has everything; its checkpointer is busy.
         let shown = View.make(names: "beta", streams: [.of("beta", "sync")])
         for _ in 0..<3 {
-            machine.namesWereNotSet()
+            machine.recordNamesUnconfirmed()
             #expect(machine.step(shown) == .setNames(.all(["beta"])))
         }
-        machine.namesWereSet(.all(["beta"]))
+        machine.recordNamesApplied(.all(["beta"]))
         var later = shown
         later.status.position = LSN(101)
         #expect(machine.step(later) == .wait, "what was acknowledged meanwhile beta may not have")
@@ -147,7 +147,7 @@ extension SynchronousReplication.View {
 
     @Test func `something that bears a member's name is waited for beside the member`() {
         let both: [StandbyStream] = [.of("beta", "sync", at: 50), .stranger("beta", "sync", at: 100)]
-        let two = SynchronousNames(parsing: "2 (beta)") ?? .nobody
+        let two = SynchronousNames(parsing: "2 (beta)") ?? .noStandby
         #expect(two.text == "2 (beta)")
         #expect(step(.make(listed: ["beta"], names: "beta", streams: both)) == publish([], .mismatch))
         #expect(step(.make(names: "beta", streams: both)) == .setNames(two))
@@ -172,8 +172,8 @@ extension SynchronousReplication.View {
         #expect(SynchronousNames.all([name]).text == "\"\(shown)\"")
         let view = View.make(names: "\"\(shown)\"", streams: [.of(shown, "sync")], members: members)
         var machine = SynchronousReplication()
-        machine.learned(.written(KeyVersion(7)))
-        machine.namesWereSet(.all([name]))
+        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordNamesApplied(.all([name]))
         #expect(machine.step(view) == publish([name], .confirmed))
         #expect(!name.matches(MemberName(name.text + "2")), "two whole names stay two")
     }
@@ -197,8 +197,8 @@ extension SynchronousReplication.View {
     }
 
     @Test func `without standbys commits wait for nobody, or for anybody in strict mode`() {
-        #expect(step(.make(names: "beta", streams: [])) == .setNames(.nobody))
-        #expect(step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true }) == .setNames(.anybody))
+        #expect(step(.make(names: "beta", streams: [])) == .setNames(.noStandby))
+        #expect(step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true }) == .setNames(.anyStandby))
         #expect(step(.make(names: "*", streams: []) { $0.isSynchronousModeStrict = true }) == .steady)
     }
 

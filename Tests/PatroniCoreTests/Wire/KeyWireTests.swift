@@ -54,8 +54,8 @@ import Testing
     func `a cleared key is no request`(_ text: String) { #expect(FailoverRequest(stored: text, version: nil) == nil) }
 
     @Test func `with a leader it is a switchover, without one a manual failover`() {
-        #expect(FailoverRequest.switchover(to: "b").word == "switchover")
-        #expect(FailoverRequest.failover(to: "b").word == "manual failover")
+        #expect(FailoverRequest.switchover(to: "b").operationName == "switchover")
+        #expect(FailoverRequest.failover(to: "b").operationName == "manual failover")
     }
 
     // sync
@@ -125,7 +125,7 @@ import Testing
         #expect(cluster.status.position == LSN(5))
         #expect(cluster.failover == nil)
         #expect(cluster.failsafe == ["alpha": "http://a:8008/patroni"])
-        #expect(cluster.complaints.isEmpty)
+        #expect(cluster.warnings.isEmpty)
         #expect(cluster.timeline == nil)
     }
 
@@ -148,7 +148,7 @@ import Testing
         #expect(cluster.initialize == .invalid("abc"))
         #expect(cluster.configuration == nil)
         #expect(cluster.isUnlocked)
-        #expect(cluster.complaints.count == 4)
+        #expect(cluster.warnings.count == 4)
     }
 
     @Test func `the initialize key tells whether somebody is at it`() {
@@ -159,7 +159,7 @@ import Testing
 }
 
 @Suite("Status pages of others") struct PeerWireTests {
-    static func answer(_ text: String) -> PeerAnswer? { (try? JSON.parse(text)).flatMap(PeerAnswer.init(statusPage:)) }
+    static func answer(_ text: String) -> PeerResponse? { (try? JSON.parse(text)).flatMap(PeerResponse.init(statusPage:)) }
 
     @Test func `a primary`() {
         let page = Self.answer(
@@ -168,7 +168,7 @@ import Testing
         #expect(page?.isInRecovery == false)
         #expect(page?.position == LSN(67_109_480))
         #expect(page?.timeline == Timeline(2))
-        #expect(page?.tags.mayLead == false)
+        #expect(page?.tags.isEligibleForPromotion == false)
         #expect(page?.dcsLastSeen == 1_795_262_400)
     }
 

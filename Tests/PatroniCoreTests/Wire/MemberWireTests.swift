@@ -67,7 +67,7 @@ import Testing
         #expect(member.role == nil)
         #expect(member.state == nil)
         #expect(member.timeline == nil)
-        #expect(member.mayLead)
+        #expect(member.isEligibleForPromotion)
     }
 
     @Test(arguments: MemberState.allCases) func `every state is read as it is written`(_ state: MemberState) {
@@ -91,7 +91,7 @@ import Testing
             (["nofailover": "perhaps"], true, 1),
         ] as [(JSONObject, Bool, Int)])
     func `nofailover goes before failover_priority`(_ tags: JSONObject, _ mayLead: Bool, _ priority: Int) {
-        #expect(Tags(tags).mayLead == mayLead)
+        #expect(Tags(tags).isEligibleForPromotion == mayLead)
         #expect(Tags(tags).failoverPriority == priority)
     }
 }

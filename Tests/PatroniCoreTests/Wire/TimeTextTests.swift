@@ -9,7 +9,7 @@ import Testing
 
     /// As Python writes it: without a zone when there was none.
     private static func read(_ text: String) -> String? {
-        TimeText(text, today: today).map { found in
+        ParsedDateTime(text, today: today).map { found in
             let text = WallTime(found.parts).iso8601(offset: found.parts.offset)
             return found.hasZone ? text : String(text.dropLast(6))
         }
@@ -90,6 +90,6 @@ import Testing
     func `refused by both`(_ text: String) { #expect(Self.read(text) == nil) }
 
     @Test func `where there is no today, a time of day is no time`() {
-        #expect(TimeText("10:00 UTC") == nil)
+        #expect(ParsedDateTime("10:00 UTC") == nil)
     }
 }

@@ -15,36 +15,36 @@ import Testing
     /// A leader, a ttl of 30 s, and the server that it uses hangs.
     private struct Bench {
         let world: World
-        let store: PathStore
+        let store: PathDCS
 
-        init(led: Bool, spoil: Spoil? = nil) {
+        init(led: Bool, spoil: InjectedBug? = nil) {
             var plan = HistoryPlan(seed: 1, mode: .calm)
             plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
-            plan.spoil = spoil
-            world = World(plan, blueprints: Blueprints())
-            store = world.openStore(0, ttl: .seconds(30), loopWait: .seconds(10))
+            plan.injectedBug = spoil
+            world = World(plan, configurations: SimulatedConfigurationCache())
+            store = world.openDCS(0, ttl: .seconds(30), loopWait: .seconds(10))
             let store = store
             let end = soon
             _ = world.perform { _ = try? await store.readCluster(by: end) }
             let won = world.perform { await store.acquireLeader(by: end) }
             #expect(won?.isHeld == true)
-            world.pass(.seconds(1))
+            world.advanceTime(.seconds(1))
             let kept = renew()
             #expect(kept?.isHeld == true)
-            world.setHung(.hungStoreServer(ofLeader: true, led: led), ofLeader: true, led: led, true)
+            world.setHung(.hungDCSServer(ofLeader: true, led: led), ofLeader: true, led: led, true)
         }
 
         private var soon: Moment { world.members[0].clock.local(world.now) + .seconds(10) }
 
-        func renew() -> LeaderKeyAnswer? {
+        func renew() -> LeaderLockResponse? {
             let (store, end) = (store, soon)
             return world.perform { await store.renewLeader(by: end) }
         }
 
-        func renewForTwoMinutes() -> LeaderKeyAnswer? {
-            var last: LeaderKeyAnswer?
+        func renewForTwoMinutes() -> LeaderLockResponse? {
+            var last: LeaderLockResponse?
             for _ in 0..<12 {
-                world.pass(.seconds(10))
+                world.advanceTime(.seconds(10))
                 last = renew()
             }
             return last
@@ -54,32 +54,32 @@ import Testing
     @Test(arguments: [true, false]) func `the key lives on with the others`(led: Bool) {
         let bench = Bench(led: led)
         #expect(bench.renewForTwoMinutes()?.isHeld == true)
-        #expect(bench.world.store.cluster.leader?.name == "alpha")
+        #expect(bench.world.dcs.cluster.leader?.name == "alpha")
     }
 
     @Test(arguments: [true, false]) func `a key that another has is lost, whatever that server says`(led: Bool) {
         let bench = Bench(led: led)
-        bench.world.change { $0.put(ClusterKey.leader, "beta") }
+        bench.world.mutateDCS { $0.put(ClusterKey.leader, "beta") }
         #expect(bench.renew()?.outcome == .lostTo("beta"))
     }
 
     /// A whole cluster, whose members don't hear each other meanwhile.
-    @Test(arguments: [nil, Spoil.hearsOneServer])
-    func `the simulator notices a leader that believes one server`(spoil: Spoil?) async {
+    @Test(arguments: [nil, InjectedBug.hearsOneServer])
+    func `the simulator notices a leader that believes one server`(spoil: InjectedBug?) async {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
-        (plan.isIdle, plan.enough) = (true, nil)
-        plan.spoil = spoil
+        (plan.isIdle, plan.earlyExitAfter) = (true, nil)
+        plan.injectedBug = spoil
         let span = Duration.seconds(120)
-        plan.storeChain = FaultChain(
+        plan.dcsChain = FaultChain(
             start: .seconds(100),
             links: [
-                .init(wait: .delay(.zero), fault: .hungStoreServer(ofLeader: true, led: true), lasts: span),
-                .init(wait: .delay(.zero), fault: .peersCut(0), lasts: span),
+                .init(wait: .delay(.zero), fault: .hungDCSServer(ofLeader: true, led: true), duration: span),
+                .init(wait: .delay(.zero), fault: .peerPartition(0), duration: span),
             ])
         let violation: Invariant? = await withCheckedContinuation { continuation in
-            let code = OwnThread.start(name: "history", stackBytes: 16 << 20) { [plan] in
-                continuation.resume(returning: History.run(plan, blueprints: Blueprints()).violation?.invariant)
+            let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) { [plan] in
+                continuation.resume(returning: History.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
             }
             precondition(code == 0, "no thread for a history")
         }
@@ -90,6 +90,6 @@ import Testing
     @Test func `who believes that server keeps a key that there isn't`() {
         let bench = Bench(led: true, spoil: .hearsOneServer)
         #expect(bench.renewForTwoMinutes()?.isHeld == true)
-        #expect(bench.world.store.cluster.leader == nil)
+        #expect(bench.world.dcs.cluster.leader == nil)
     }
 }

@@ -20,11 +20,11 @@ final class PredictedStore {
     init() {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Self.names.map { _ in HistoryPlan.MemberPlan() }
-        world = World(plan, blueprints: Blueprints())
+        world = World(plan, configurations: SimulatedConfigurationCache())
     }
 
     private final class Heard: Sendable {
-        let news = Mutex<[StoreChange]>([])
+        let news = Mutex<[DCSChange]>([])
     }
 
     func take(_ step: StoreStep, ttl: Duration) -> String {
@@ -34,7 +34,7 @@ final class PredictedStore {
             return ask(name, .read)
         case .openBlind(let name): open(name, ttl)
         case .ask(let name, let deed): return ask(name, deed)
-        case .pass(let time): world.pass(time)
+        case .pass(let time): world.advanceTime(time)
         case .freeze, .kill: world.setOutage(true, false)
         case .thaw: end(isForgiving: false)
         case .start: end(isForgiving: true)
@@ -44,12 +44,12 @@ final class PredictedStore {
 
     private func end(isForgiving: Bool) {
         world.setOutage(false, isForgiving)
-        world.pass(.seconds(2))
+        world.advanceTime(.seconds(2))
     }
 
     private func open(_ name: String, _ ttl: Duration) {
         guard let member = Self.names.firstIndex(of: name) else { return }
-        let store = world.openStore(member, ttl: ttl, loopWait: .seconds(1))
+        let store = world.openDCS(member, ttl: ttl, loopWait: .seconds(1))
         clients[name] = StoreClient(store)
         let (changes, ears) = (store.changes, Heard())
         heard[name] = ears
@@ -65,14 +65,14 @@ final class PredictedStore {
     }
 
     /// The truth, and what each client has heard since it was last looked at.
-    func seen() -> (cluster: Cluster, news: [String: [StoreChange]]) {
-        world.pass(.milliseconds(50))
+    func seen() -> (cluster: Cluster, news: [String: [DCSChange]]) {
+        world.advanceTime(.milliseconds(50))
         let news = heard.mapValues { ears in
             ears.news.withLock { news in
                 defer { news = [] }
                 return told(news)
             }
         }
-        return (world.store.cluster, news)
+        return (world.dcs.cluster, news)
     }
 }

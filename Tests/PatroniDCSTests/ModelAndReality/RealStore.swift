@@ -12,7 +12,7 @@ import Testing
 /// Clients of one etcd server of our own.
 final class RealStore {
     private let bench: StoreBench
-    private let watcher: any ConfigurationStore
+    private let watcher: any DCSClient
     private var clients: [String: StoreClient] = [:]
     private var heard: [String: NewsReader] = [:]
 
@@ -57,7 +57,7 @@ final class RealStore {
     func cluster() async -> Cluster? { try? await watcher.readCluster(by: bench.briefly(1)) }
 
     /// What each client has heard.
-    func news() -> [String: [StoreChange]] {
+    func news() -> [String: [DCSChange]] {
         heard.mapValues { told($0.news) }
     }
 

@@ -67,7 +67,7 @@ enum Deed: Sendable {
 
 /// What one client remembers. The same code asks the model and reality.
 final class StoreClient: Sendable {
-    let store: any ConfigurationStore
+    let store: any DCSClient
     private let notes = Mutex(Notes())
 
     private struct Notes {
@@ -77,13 +77,13 @@ final class StoreClient: Sendable {
         var sync: KeyVersion?
     }
 
-    init(_ store: any ConfigurationStore) { self.store = store }
+    init(_ store: any DCSClient) { self.store = store }
 
     /// The answer, in words.
     func ask(_ deed: Deed, by end: Moment) async -> String {
         switch deed {
         case .read:
-            do throws(StoreFailure) {
+            do throws(DCSError) {
                 let cluster = try await store.readCluster(by: end)
                 notes.withLock { $0.read = cluster }
                 return "read: \(cluster.leader?.name.text ?? "nobody") leads"
@@ -107,7 +107,7 @@ final class StoreClient: Sendable {
         case .cancelInitialize: return word(await store.cancelInitialize(by: end))
         case .deleteCluster: return word(await store.deleteCluster(by: end))
         case .ttl(let ttl):
-            await store.use(StoreTimings(ttl: ttl, loopWait: .seconds(1), retryTimeout: .seconds(5)))
+            await store.apply(DCSTimings(ttl: ttl, loopWait: .seconds(1), retryTimeout: .seconds(5)))
             return "set"
         }
     }
@@ -145,7 +145,7 @@ final class StoreClient: Sendable {
         return word(outcome)
     }
 
-    private func word(_ outcome: LeaderKeyAnswer) -> String {
+    private func word(_ outcome: LeaderLockResponse) -> String {
         switch outcome {
         case .held: "held"
         case .lostTo(let name): "lost to \(name?.text ?? "somebody")"
@@ -188,8 +188,8 @@ struct SeenStore {
 }
 
 /// News as they are compared: repetitions say nothing new, and interruptions are the network's.
-func told(_ news: [StoreChange]) -> [StoreChange] {
-    var told: [StoreChange] = []
-    for change in news where change != .missedSome && told.last != change { told.append(change) }
+func told(_ news: [DCSChange]) -> [DCSChange] {
+    var told: [DCSChange] = []
+    for change in news where change != .eventsMissed && told.last != change { told.append(change) }
     return told
 }

@@ -26,7 +26,7 @@ struct PredictedCluster {
             now = now + .milliseconds(500)
             fleet.advance(to: now)
             for (number, entry) in commits.enumerated()
-            where fleet.isAcknowledged(entry.commit) && fleet[entry.server].starts == entry.start
+            where fleet.isAcknowledged(entry.commit) && fleet[entry.server].startCount == entry.start
                 && fleet[entry.server].phase == .primary
             {
                 acknowledged.insert(number)
@@ -52,17 +52,17 @@ struct PredictedCluster {
         case .promoteTo(let name, let timeline):
             try fleet.promote(id(name), to: timeline, takes: .seconds(1), at: now)
         case .follow(let name, let upstream): fleet.follow(id(upstream), on: id(name), at: now)
-        case .names(let text, let name): try fleet.setNames(text, on: id(name), at: now)
+        case .names(let text, let name): try fleet.setSynchronousNames(text, on: id(name), at: now)
         case .commit(let name):
             guard let commit = fleet.commit(on: id(name), at: now) else { return "not accepted" }
-            commits.append((commit, id(name), fleet[id(name)].starts))
+            commits.append((commit, id(name), fleet[id(name)].startCount))
         case .freeze(let name): fleet.setFrozen(true, id(name), at: now)
         case .thaw(let name): fleet.setFrozen(false, id(name), at: now)
         case .checkpoint(let name): _ = fleet.checkpoint(id(name), at: now)
         case .compare(let name, let leader):
             let found = fleet.divergence(of: id(name), from: id(leader), at: now)
             // The places named in the reason are the model's own.
-            if case .needsCopy = found { return "forked" }
+            if case .needsReinit = found { return "forked" }
             return "\(found)"
         case .rewind(let name, let leader): return "\(fleet.rewind(id(name), from: id(leader), at: now))"
         }
@@ -77,7 +77,7 @@ struct PredictedCluster {
 
     private func seen(_ id: ServerID) -> SeenServer {
         var server = SeenServer()
-        guard case .holds(let control) = fleet.directory(of: id) else { return server }
+        guard case .initialized(let control) = fleet.directory(of: id) else { return server }
         let status = fleet.status(of: id)
         server.state = status.word
         server.control = control.state.rawValue
@@ -93,8 +93,8 @@ struct PredictedCluster {
     private func isVisible(_ number: Int, on id: ServerID) -> Bool {
         let entry = commits[number]
         let isWaiting =
-            entry.server == id && fleet[id].starts == entry.start && !fleet.isAcknowledged(entry.commit)
-        return fleet.holds(entry.commit, on: id) && !isWaiting
+            entry.server == id && fleet[id].startCount == entry.start && !fleet.isAcknowledged(entry.commit)
+        return fleet.contains(entry.commit, on: id) && !isWaiting
     }
 }
 

@@ -83,7 +83,7 @@ final class RealCluster: Sendable {
 
     private func follow(_ member: TestMember, _ upstream: TestMember) async throws {
         let recovery = RecoveryConfiguration.following(upstream.endpoint, member.server, useSlots: false)
-        let wanted = WantedConfiguration(parameters: member.parameters, recovery: recovery)
+        let wanted = DesiredConfiguration(parameters: member.parameters, recovery: recovery)
         _ = try await member.configuration.apply(wanted)
         try (try await member.postmaster()).reload()
     }
@@ -131,8 +131,8 @@ final class RealCluster: Sendable {
 
     private func compare(_ member: TestMember, _ leader: TestMember) async throws -> String {
         guard let position = try await position(of: member) else { return "unknown" }
-        switch await member.rewind.check(position, against: ServerAddress(leader.endpoint), by: soon()) {
-        case .same: return "none"
+        switch await member.rewind.checkDivergence(position, against: ServerAddress(leader.endpoint), by: soon()) {
+        case .notDiverged: return "none"
         case .diverged: return "diverged"
         case .forked: return "forked"
         case .unknown, .dependsOnCheckpointEnd: return "unknown"
@@ -140,8 +140,8 @@ final class RealCluster: Sendable {
     }
 
     private func position(of member: TestMember) async throws -> LocalPosition? {
-        let inspection = Inspection(member.server.settings, .heartbeat)
-        if let running = try? await inspection.running(by: soon(2)) { return LocalPosition(running) }
+        let inspection = ServerInspector(member.server.settings, .heartbeat)
+        if let running = try? await inspection.queryRunningServer(by: soon(2)) { return LocalPosition(running) }
         let control = try await member.control.read(by: soon())
         if let position = LocalPosition(control) { return position }
         #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
@@ -161,7 +161,7 @@ final class RealCluster: Sendable {
         guard FileReading.exists(member.server.files.data.appending("PG_VERSION")) else { return server }
         let postmaster = await Postmaster.attach(
             dataDirectory: member.server.files.data.string, programs: member.programs, by: soon())
-        let inspection = Inspection(member.server.settings, .heartbeat)
+        let inspection = ServerInspector(member.server.settings, .heartbeat)
         let status = await inspection.status(of: postmaster, by: soon(2))
         server.state = status.word
         server.control = try await member.control.read(by: soon()).state.rawValue

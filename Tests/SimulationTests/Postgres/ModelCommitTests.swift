@@ -20,7 +20,7 @@ import Testing
         let commit = try rig.commit(on: rig.a)
         #expect(!rig.fleet.isAcknowledged(commit))
         rig.pass(.milliseconds(50))
-        #expect(rig.fleet.isAcknowledged(commit) && rig.fleet.holds(commit, on: rig.b))
+        #expect(rig.fleet.isAcknowledged(commit) && rig.fleet.contains(commit, on: rig.b))
     }
 
     @Test func `with the standby gone commits wait, writers stop, and other names set them free`() throws {
@@ -35,7 +35,7 @@ import Testing
         #expect(before.lag(behind: rig.fleet[rig.a].end).bytes <= 20_000)
         try rig.setNames("c", on: rig.a)
         #expect(rig.fleet.isAcknowledged(commit) && rig.fleet.canCommit(on: rig.a))
-        #expect(rig.fleet.holds(commit, on: rig.c) && !rig.fleet.holds(commit, on: rig.b))
+        #expect(rig.fleet.contains(commit, on: rig.c) && !rig.fleet.contains(commit, on: rig.b))
     }
 
     @Test
@@ -45,16 +45,16 @@ import Testing
     {
         var rig = try ModelRig.cluster()
         rig.fleet.setDiskStalled(true, rig.b, at: rig.now)
-        try rig.fleet.setNames("b", on: rig.a, takes: .milliseconds(50), busy: .seconds(20), at: rig.now)
+        try rig.fleet.setSynchronousNames("b", on: rig.a, takes: .milliseconds(50), busy: .seconds(20), at: rig.now)
         rig.pass(.seconds(1))
         #expect(rig.words(of: rig.a) == ["b": "sync", "c": "async"])
         let early = try rig.commit(on: rig.a)
-        #expect(rig.fleet.isAcknowledged(early) && !rig.fleet.holds(early, on: rig.b))
+        #expect(rig.fleet.isAcknowledged(early) && !rig.fleet.contains(early, on: rig.b))
         rig.pass(.seconds(20))
         let late = try rig.commit(on: rig.a)
         rig.pass(.seconds(1))
         #expect(!rig.fleet.isAcknowledged(late))
-        try rig.fleet.setNames(nil, on: rig.a, takes: .milliseconds(50), busy: .seconds(20), at: rig.now)
+        try rig.fleet.setSynchronousNames(nil, on: rig.a, takes: .milliseconds(50), busy: .seconds(20), at: rig.now)
         rig.pass(.seconds(10))
         #expect(!rig.fleet.isAcknowledged(late) && !rig.fleet.canCommit(on: rig.a))
         rig.pass(.seconds(11))
@@ -96,7 +96,7 @@ import Testing
         rig.fleet.setLink(from: rig.b, to: rig.a, isOpen: false, latency: .zero, at: rig.now)
         let commit = try rig.commit(on: rig.a)
         rig.pass(.seconds(20))
-        #expect(rig.fleet.holds(commit, on: rig.b) && !rig.fleet.isAcknowledged(commit))
+        #expect(rig.fleet.contains(commit, on: rig.b) && !rig.fleet.isAcknowledged(commit))
         #expect(rig.words(of: rig.a)["b"] == "sync")
         rig.fleet.setLink(from: rig.b, to: rig.a, isOpen: true, latency: .milliseconds(1), at: rig.now)
         rig.pass(.seconds(1))
@@ -105,7 +105,7 @@ import Testing
 
     @Test func `promised commits that a new primary does not have are lost`() throws {
         var rig = try ModelRig.cluster()
-        rig.fleet.isPromising = true
+        rig.fleet.guaranteesCommits = true
         for index in rig.fleet.servers.indices { rig.fleet.markSynchronous(ServerID(index)) }
         try rig.setNames("b", on: rig.a)
         rig.cut(rig.a, rig.c)

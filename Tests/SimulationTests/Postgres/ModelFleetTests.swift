@@ -52,10 +52,10 @@ import Testing
         let commit = try rig.commit(on: rig.a)
         rig.fleet.kill(rig.a, at: rig.now)
         #expect(rig.fleet.status(of: rig.a) == .stopped)
-        guard case .holds(let control) = rig.fleet.directory(of: rig.a) else { throw ModelFailure("no data") }
+        guard case .initialized(let control) = rig.fleet.directory(of: rig.a) else { throw ModelFailure("no data") }
         #expect(control.state == .inProduction)
         try rig.start(rig.a, as: .primary)
-        #expect(rig.fleet.holds(commit, on: rig.a))
+        #expect(rig.fleet.contains(commit, on: rig.a))
         #expect(rig.fleet.status(of: rig.a).running?.timeline == Timeline(1))
         rig.pass(.seconds(6))
         #expect(rig.words(of: rig.a).count == 2)
@@ -95,7 +95,7 @@ import Testing
         try rig.start(rig.a, as: .standby(of: rig.b))
         rig.pass(.seconds(2))
         #expect(rig.fleet.status(of: rig.a).running?.standby?.replicationState == "streaming")
-        #expect(rig.fleet.mixings.isEmpty)
+        #expect(rig.fleet.mixedWALEvents.isEmpty)
     }
 
     @Test func `a primary that stops hands its shutdown checkpoint to who streams`() throws {
@@ -128,7 +128,7 @@ import Testing
 
     @Test func `a standby behind what is still there never streams, unless a slot kept it`() throws {
         for hasSlot in [false, true] {
-            var rig = try ModelRig.cluster { $0.keptLog = 10_000 }
+            var rig = try ModelRig.cluster { $0.walKeepSize = 10_000 }
             if hasSlot { rig.fleet.setSlots([("b", "b")], on: rig.a, at: rig.now) }
             rig.cut(rig.a, rig.b)
             rig.pass(.seconds(100))
@@ -174,10 +174,10 @@ import Testing
             let commit = try rig.commit(on: rig.a)
             rig.pass(.seconds(1))
             rig.fleet.kill(rig.a, at: rig.now)
-            #expect(!rig.fleet.holds(commit, on: rig.b))
+            #expect(!rig.fleet.contains(commit, on: rig.b))
             if isKilled { rig.fleet.kill(rig.b, at: rig.now) }
             rig.fleet.setFrozen(false, rig.b, at: rig.now)
-            #expect(rig.fleet.holds(commit, on: rig.b) == !isKilled)
+            #expect(rig.fleet.contains(commit, on: rig.b) == !isKilled)
         }
     }
 
@@ -195,6 +195,6 @@ import Testing
         rig.pass(.seconds(6))
         rig.fleet.follow(rig.c, on: rig.a, at: rig.now)
         for _ in 0..<6 { rig.pass(.seconds(5)) }
-        #expect(rig.fleet.mixings.map(\.standby) == [rig.a])
+        #expect(rig.fleet.mixedWALEvents.map(\.standby) == [rig.a])
     }
 }

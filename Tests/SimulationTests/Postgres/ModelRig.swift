@@ -53,7 +53,7 @@ struct ModelRig {
     }
 
     mutating func setNames(_ names: String?, on id: ServerID) throws {
-        try fleet.setNames(names, on: id, takes: .milliseconds(50), at: now)
+        try fleet.setSynchronousNames(names, on: id, takes: .milliseconds(50), at: now)
         pass(.seconds(1))
     }
 

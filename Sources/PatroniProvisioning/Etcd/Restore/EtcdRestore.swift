@@ -10,23 +10,23 @@ import SystemPackage
 /// reject each other.
 struct EtcdRestore: Sendable {
     let snapshot: SnapshotFile
-    let node: MachineRecord
+    let node: NodeRecord
     /// The addresses of all voters, sorted.
     let voters: [String]
     /// An ID that is the same on every node that restores the same file with the same voters and attempt number.
     let id: String
 
     private var host: Host { snapshot.host }
-    private var layout: Layout { host.layout }
-    private var member: FilePath { layout.etcdData.appending("member") }
+    private var layout: NodeLayout { host.layout }
+    private var memberDirectory: FilePath { layout.etcdData.appending("member") }
 
-    init(_ snapshot: SnapshotFile, on node: MachineRecord, attempt: Int) async throws(MachineFailure) {
+    init(_ snapshot: SnapshotFile, on node: NodeRecord, attempt: Int) async throws(NodeError) {
         let host = snapshot.host
-        let survey = try? await EtcdAdmin(host, node).survey()
+        let etcdStatus = try? await EtcdAdmin(host, node).clusterStatus()
         let known =
-            survey?.voters.map(\.address) ?? StoreFile(layout: host.layout).urls.compactMap(EtcdSurvey.host(of:))
+            etcdStatus?.voters.map(\.address) ?? EtcdEndpointsFile(layout: host.layout).urls.compactMap(EtcdClusterStatus.host(of:))
         guard known.contains(node.address) else {
-            throw MachineFailure("cannot restore a snapshot on \"\(node.name)\": it is not a voting member of etcd")
+            throw NodeError("cannot restore a snapshot on \"\(node.name)\": it is not a voting member of etcd")
         }
         for address in known { try EtcdSettings.check(url: host.layout.peerURL(address)) }
         let voters = Set(known).sorted()
@@ -36,54 +36,54 @@ struct EtcdRestore: Sendable {
     }
 
     /// Returns whether the member already has the data of this restore. Throws if the ID cannot be used again.
-    func isComplete() throws(MachineFailure) -> Bool {
+    func isComplete() throws(NodeError) -> Bool {
         let journal = try RestoreJournal.read(layout)
         guard journal.completed.contains(id) else { return false }
-        if journal.completed.last == id, !journal.isReplacingData, FileReading.exists(member) { return true }
-        throw MachineFailure(
+        if journal.completed.last == id, !journal.isReplacingData, FileReading.exists(memberDirectory) { return true }
+        throw NodeError(
             "this snapshot has been restored on \"\(node.name)\" before\n"
                 + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
     }
 
     /// Checks everything that can be checked while etcd is running.
-    func rehearse(in scratch: FilePath, force: Bool) async throws(MachineFailure) {
-        let required = snapshot.size + 2 * EtcdCondition.spaceReserve
+    func rehearse(in scratch: FilePath, force: Bool) async throws(NodeError) {
+        let required = snapshot.size + 2 * EtcdHealth.spaceReserve
         for directory in [scratch, layout.etcdData] {
             guard let space = try? FileSystemSpace.at(directory), space.available < required else { continue }
-            throw MachineFailure("the restore requires \(ByteCount(required).short) of free space in \"\(directory)\"")
+            throw NodeError("the restore requires \(ByteCount(required).humanReadable) of free space in \"\(directory)\"")
         }
         let contents = try await snapshot.rehearse(scope: node.scope, in: scratch)
         let check = try await RestoreCheck(host, node, addresses: voters)
-        if let obstacle = check.obstacle(to: contents, scope: node.scope, force: force) {
-            throw MachineFailure(obstacle)
+        if let obstacle = check.blocker(to: contents, scope: node.scope, force: force) {
+            throw NodeError(obstacle)
         }
     }
 
     /// Replaces the data and returns the directory in which any previous data is kept. etcd must be stopped. This can
     /// be repeated after an interruption.
-    func replaceData() async throws(MachineFailure) -> FilePath? {
+    func replaceData() async throws(NodeError) -> FilePath? {
         // Both renames stay inside the data directory, which might be a mount point.
-        if !FileReading.exists(layout.etcdData) { try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700) }
+        if !FileReading.exists(layout.etcdData) { try OwnedFile.createDirectory(layout.etcdData, of: layout.etcdUser, mode: 0o700) }
         let staging = layout.etcdData.appending("restore.new")
         try OwnedFile.remove(staging)
         defer { try? OwnedFile.remove(staging) }
         let peers = Dictionary(uniqueKeysWithValues: voters.map { ($0, layout.peerURL($0)) })
         try await snapshot.restore(into: staging, address: node.address, peers: peers, token: "\(node.scope)-\(id)")
-        try await host.tools.run(["chown", "-R", "\(layout.etcd):", staging.string])
+        try await host.tools.run(["chown", "-R", "\(layout.etcdUser):", staging.string])
         try await host.tools.run(["find", staging.string, "-exec", "sync", "{}", "+"], within: .seconds(600))
 
         var journal = try RestoreJournal.read(layout)
         journal.isReplacingData = true
         try journal.write(layout)
         var kept: FilePath?
-        if FileReading.exists(member) {
+        if FileReading.exists(memberDirectory) {
             var number = 1
-            while FileReading.exists(member.appendingSuffix(".before-restore-\(number)")) { number += 1 }
-            let target = member.appendingSuffix(".before-restore-\(number)")
-            try MachineFailure.catching { try DurableFile.move(member, to: target) }
+            while FileReading.exists(memberDirectory.appendingSuffix(".before-restore-\(number)")) { number += 1 }
+            let target = memberDirectory.appendingSuffix(".before-restore-\(number)")
+            try NodeError.catching { try DurableFile.move(memberDirectory, to: target) }
             kept = target
         }
-        try MachineFailure.catching { try DurableFile.move(staging.appending("member"), to: member) }
+        try NodeError.catching { try DurableFile.move(staging.appending("member"), to: memberDirectory) }
         try RestoreJournal(completed: journal.completed + [id]).write(layout)
         return kept
     }
@@ -91,7 +91,7 @@ struct EtcdRestore: Sendable {
     /// Waits briefly for this member to have a leader, which requires that a majority of the nodes has been restored.
     func waitForQuorum() async -> Bool {
         let url = layout.clientURL(node.address)
-        let status = try? await eventually(within: .seconds(15)) { () throws(MachineFailure) in
+        let status = try? await retrying(within: .seconds(15)) { () throws(NodeError) in
             try await EtcdAdmin(host, seeds: [url]).call(url, "kv/range", ["key": "AA=="], within: .seconds(3))
         }
         return status != nil

@@ -18,7 +18,7 @@ struct RestoreCheck: Sendable {
 
     /// Returns the reason why the snapshot cannot be restored. `force` only accepts an election in which some nodes do
     /// not take part.
-    func obstacle(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
+    func blocker(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
         guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
             return "the snapshot does not contain cluster \"\(scope)\""
         }
@@ -34,14 +34,14 @@ struct RestoreCheck: Sendable {
         let unknown = members.subtracting(snapshot.members).sorted()
         guard unknown.isEmpty else {
             return
-                "no primary is running, and the snapshot does not list \(unknown.listed("and")), so an election might "
+                "no primary is running, and the snapshot does not list \(unknown.joinedAsList("and")), so an election might "
                 + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
                 + "--force, and start patroni first on the node that was the last primary."
         }
         let missing = unreachable.filter { !snapshot.witnessAddresses.contains($0) }
         if missing.isEmpty { return nil }
         return
-            "no primary is running, and the agent on \(missing.listed("and")) is not responding. The snapshot does "
+            "no primary is running, and the agent on \(missing.joinedAsList("and")) is not responding. The snapshot does "
             + "not show which node has the latest commits, so an election without that node might lose them\n"
             + "HINT: Start patroni on every database node. If the remaining nodes are witnesses or permanently lost, "
             + "use --force."
@@ -49,12 +49,12 @@ struct RestoreCheck: Sendable {
 }
 
 extension RestoreCheck {
-    init(_ host: Host, _ node: MachineRecord, addresses: [String]) async throws(MachineFailure) {
+    init(_ host: Host, _ node: NodeRecord, addresses: [String]) async throws(NodeError) {
         self.init()
         var tls = ClientTLSSettings()
-        tls.authorities = host.layout.authority
+        tls.caFile = host.layout.caCertificate
         tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
-        let http = try MachineFailure.catching { try HTTPTransport(tls: tls, time: host.time) }
+        let http = try NodeError.catching { try HTTPTransport(tls: tls, time: host.time) }
         for address in addresses where address != node.address || node.role != .witness {
             let url = "https://\(Endpoint(host: address, port: host.layout.ports.restAPI))/patroni"
             guard let page = try? await http.send(HTTPRequest(.get, url), by: host.time.now + .seconds(5)).json,

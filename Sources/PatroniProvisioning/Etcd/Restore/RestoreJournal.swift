@@ -13,18 +13,18 @@ struct RestoreJournal: Sendable, Equatable {
     /// bootstrap a second cluster.
     var isReplacingData = false
 
-    private static func file(_ layout: Layout) -> FilePath { layout.etcdConfiguration.appending("restores.json") }
+    private static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfiguration.appending("restores.json") }
 
-    static func read(_ layout: Layout) throws(MachineFailure) -> RestoreJournal {
+    static func read(_ layout: NodeLayout) throws(NodeError) -> RestoreJournal {
         guard FileReading.exists(file(layout)) else { return RestoreJournal() }
         guard let json = try? JSON.parse(try OwnedFile.read(file(layout))) else {
-            throw MachineFailure("could not read \"\(file(layout))\"")
+            throw NodeError("could not read \"\(file(layout))\"")
         }
-        return RestoreJournal(completed: json["completed"].words, isReplacingData: json["replacing_data"] == true)
+        return RestoreJournal(completed: json["completed"].stringArray, isReplacingData: json["replacing_data"] == true)
     }
 
-    func write(_ layout: Layout) throws(MachineFailure) {
-        let json: JSON = ["completed": JSON(words: completed), "replacing_data": .bool(isReplacingData)]
+    func write(_ layout: NodeLayout) throws(NodeError) {
+        let json: JSON = ["completed": JSON(strings: completed), "replacing_data": .bool(isReplacingData)]
         try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
     }
 }

@@ -27,7 +27,7 @@ struct SnapshotFile: Sendable {
         return stat(path.string, &info) == 0 ? Int64(info.st_size) : 0
     }
 
-    func digest() async throws(MachineFailure) -> String {
+    func digest() async throws(NodeError) -> String {
         String(
             try await host.tools.run(["openssl", "dgst", "-sha256", "-r", path.string], within: .seconds(600)).prefix(
                 64))
@@ -36,12 +36,12 @@ struct SnapshotFile: Sendable {
     /// Creates the data directory of the member at `address`. `peers` are the URLs of all members, by address. Each member is
     /// named after its address until it has started, so that all nodes generate the same initial Raft log.
     func restore(into directory: FilePath, address: String, peers: [String: String], token: String)
-        async throws(MachineFailure)
+        async throws(NodeError)
     {
         // etcd 3.4 has no etcdutl, and the etcdctl of 3.6 cannot restore.
-        let tool = Machine.findProgram("etcdutl") == nil ? "etcdctl" : "etcdutl"
+        let tool = SystemInfo.findExecutable("etcdutl") == nil ? "etcdctl" : "etcdutl"
         let cluster = peers.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: ",")
-        do throws(MachineFailure) {
+        do throws(NodeError) {
             try await host.tools.run(
                 [
                     tool, "snapshot", "restore", path.string, "--data-dir", directory.string, "--name", address,
@@ -49,7 +49,7 @@ struct SnapshotFile: Sendable {
                     "--initial-advertise-peer-urls", peers[address] ?? "", "--initial-cluster-token", token,
                 ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
         } catch {
-            throw MachineFailure(
+            throw NodeError(
                 "could not restore the snapshot \"\(path)\": \(error.description.prefix(300))\n"
                     + "HINT: A hash error or a crash means that the file is truncated or damaged. "
                     + "Use --skip-hash-check only for a copy of etcd's database file.")
@@ -57,19 +57,19 @@ struct SnapshotFile: Sendable {
     }
 
     /// Starts a private etcd on a restored copy in `scratch`, which proves that the installed version can use the snapshot.
-    func rehearse(scope: String, in scratch: FilePath) async throws(MachineFailure) -> Contents {
+    func rehearse(scope: String, in scratch: FilePath) async throws(NodeError) -> Contents {
         var ports: Set<UInt16> = []
-        for _ in 0..<10 where ports.count < 2 { if let port = Machine.freePort() { ports.insert(port) } }
+        for _ in 0..<10 where ports.count < 2 { if let port = SystemInfo.freePort() { ports.insert(port) } }
         let urls = ports.map { "https://127.0.0.1:\($0)" }
-        guard urls.count == 2, let timeout = Machine.findProgram("timeout"), let etcd = Machine.findProgram("etcd")
+        guard urls.count == 2, let timeout = SystemInfo.findExecutable("timeout"), let etcd = SystemInfo.findExecutable("etcd")
         else {
-            throw MachineFailure("could not start etcd on the snapshot: a program or a free port is missing")
+            throw NodeError("could not start etcd on the snapshot: a program or a free port is missing")
         }
         let (data, identity) = (scratch.appending("rehearsal"), host.layout.memberIdentity)
         try await restore(into: data, address: "127.0.0.1", peers: ["127.0.0.1": urls[1]], token: "rehearsal")
         let tls = ["--", "--peer-"].flatMap { prefix in
             [
-                "\(prefix)client-cert-auth", "\(prefix)trusted-ca-file=\(host.layout.authority)",
+                "\(prefix)client-cert-auth", "\(prefix)trusted-ca-file=\(host.layout.caCertificate)",
                 "\(prefix)cert-file=\(identity)", "\(prefix)key-file=\(identity)",
             ]
         }
@@ -80,14 +80,14 @@ struct SnapshotFile: Sendable {
         ]
         let log = open(scratch.appending("rehearsal.log").string, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         defer { close(log) }
-        let server = try MachineFailure.catching {
+        let server = try NodeError.catching {
             try DetachedProcess.start(timeout, arguments + tls, environment: [:], output: log, errorOutput: log)
         }
-        let result = await Result.of { () async throws(MachineFailure) -> Contents in
-            try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
+        let result = await Result.of { () async throws(NodeError) -> Contents in
+            try await retrying(within: .seconds(120)) { () throws(NodeError) in
                 guard server.hasExited else { return try await contents(scope: scope, at: urls[0]) }
-                let end = (try? FileReading.end(of: scratch.appending("rehearsal.log"), atMost: 1000)) ?? []
-                throw MachineFailure(
+                let end = (try? FileReading.tail(of: scratch.appending("rehearsal.log"), atMost: 1000)) ?? []
+                throw NodeError(
                     "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isFinal: true)
             }
         }
@@ -99,11 +99,11 @@ struct SnapshotFile: Sendable {
 
     /// Reads the cluster's keys. They are matched by suffix, because a witness has no record of the cluster's
     /// namespace.
-    private func contents(scope: String, at url: String) async throws(MachineFailure) -> Contents {
+    private func contents(scope: String, at url: String) async throws(NodeError) -> Contents {
         let admin = try EtcdAdmin(host, seeds: [url])
         let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]
         let rows = try await admin.call(url, "kv/range", everything)["kvs"]?.array ?? []
-        func value(_ name: String) async throws(MachineFailure) -> String? {
+        func value(_ name: String) async throws(NodeError) -> String? {
             let ending = Array("/\(scope)/\(name)".utf8)
             guard let key = rows.first(where: { Array($0["key"].base64Bytes.suffix(ending.count)) == ending })?["key"]
             else {
@@ -121,7 +121,7 @@ struct SnapshotFile: Sendable {
         let upgrade = try await value(ClusterKey.upgrade)
         return Contents(
             systemIdentifier: try await value(ClusterKey.initialize),
-            isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isUnderway ?? true } ?? false,
+            isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isInProgress ?? true } ?? false,
             members: Set(members), witnessAddresses: Set(witnesses))
     }
 }
