@@ -169,7 +169,7 @@ extension APIHandler {
     // MARK: Requests between members
 
     func citus(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
-        if let notice = CitusNotice(body: try body(of: request)) { await backend.handle(notice) }
+        if let notice = CitusWorkerNotification(body: try body(of: request)) { await backend.handle(notice) }
         return .text(200, "OK")
     }
 

@@ -14,7 +14,7 @@ extension APIHandler {
             return .text(403, "row values are shown only if restapi.authentication or restapi.verify_client is set")
         }
         if let id {
-            guard let tail = await backend.losses().first(where: { $0.id == id }) else {
+            guard let tail = await backend.divergedWALRecords().first(where: { $0.id == id }) else {
                 return .text(404, "there is no record of lost transactions with this ID")
             }
             var response = ServerResponse(
@@ -22,7 +22,7 @@ extension APIHandler {
             (response.stream, response.waitsForClient) = (LossDecoderProcess.stream(tail), true)
             return response
         }
-        let lost = wantsChanges ? await backend.lostChanges().map(\.json) : await backend.losses().map(\.json)
+        let lost = wantsChanges ? await backend.lostChanges().map(\.json) : await backend.divergedWALRecords().map(\.json)
         return .json(
             200, ["member": .string(status.current.name.text), "lost": .array(lost.map(JSON.object)), "streams": true])
     }

@@ -14,7 +14,7 @@ extension APIHandler {
 
     /// Reports only whether the HA loop is running. PostgreSQL is not queried.
     func liveness(_ request: ServerRequest) -> ServerResponse {
-        .bareStatus(HealthCheck(status.current, now: time.now).isAlive ? 200 : 503)
+        .bareStatus(HealthCheck(status.current, now: time.now).isLoopAlive ? 200 : 503)
     }
 
     func readiness(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
@@ -40,7 +40,7 @@ extension APIHandler {
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
-        let report = isPrimary ? await writes.newest(.readOnlyCheck) : nil
+        let report = isPrimary ? await writes.recentReport(.readOnlyCheck) : nil
         let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
         return .page(200, "text/plain", rendered.body(.metrics, at: time.now, writes: report) + maintenance)
     }
@@ -53,7 +53,7 @@ extension APIHandler {
     }
 
     func probeWrites(_ request: ServerRequest) async -> ServerResponse {
-        guard let report = await writes.newest() else {
+        guard let report = await writes.recentReport() else {
             return .json(503, ["writes": "not_primary", "at": .string(time.wallTime.iso8601())])
         }
         return .json(report.outcome == .written ? 200 : 503, .object(report.json))

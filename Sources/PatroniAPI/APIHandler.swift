@@ -43,24 +43,24 @@ final class APIHandler: RequestHandler {
         guard let route = Route.find(request.method, request.path) else {
             return .errorPage(501, message: "Unsupported method ('\(request.method)')")
         }
-        guard route.access == .anybody, request.header(PeerIdentity.header) == nil else { return nil }
+        guard route.access == .anybody, request.header(PeerIdentity.recipientHeader) == nil else { return nil }
         switch route.handler {
-        case .immediate(let answer): return request.trimmed(answer(self)(request))
-        case .status(let answer):
+        case .immediate(let response): return request.trimmed(response(self)(request))
+        case .status(let response):
             guard !request.isFromMember, let picture = liveStatus.cachedStatus(at: time.now) else { return nil }
-            return request.trimmed(answer(self)(request, picture))
+            return request.trimmed(response(self)(request, picture))
         case .asynchronous: return nil
         }
     }
 
     /// A request that names another member or cluster as its recipient has no effect.
     func respond(_ request: ServerRequest) async -> ServerResponse {
-        guard let recipient = request.header(PeerIdentity.header) else { return await route(request) }
+        guard let recipient = request.header(PeerIdentity.recipientHeader) else { return await route(request) }
         if let mismatch = PeerIdentity(headerValue: recipient).mismatch(with: status.current.identity) {
             return .text(421, "the address belongs to \(mismatch)")
         }
         var response = await route(request)
-        response.headers.append((PeerIdentity.header, "confirmed"))
+        response.headers.append((PeerIdentity.recipientHeader, "confirmed"))
         return response
     }
 
@@ -81,9 +81,9 @@ final class APIHandler: RequestHandler {
     private func dispatch(_ route: Route, _ request: ServerRequest) async throws(APIError) -> ServerResponse {
         if let refusal = await refusal(request, route.access) { return refusal }
         switch route.handler {
-        case .immediate(let answer): return answer(self)(request)
-        case .status(let answer): return answer(self)(request, await renderedStatus(for: request))
-        case .asynchronous(let answer): return try await answer(self)(request)
+        case .immediate(let response): return response(self)(request)
+        case .status(let response): return response(self)(request, await renderedStatus(for: request))
+        case .asynchronous(let response): return try await response(self)(request)
         }
     }
 

@@ -21,7 +21,7 @@ package final class APIServer: StatusService {
     ) {
         handler = APIHandler(status: status, backend: backend, settings: settings, log: log, time: time)
         server = HTTPServer(handler: handler, log: log, time: time)
-        version = status.current.version
+        version = status.current.patroniVersion
         self.log = log
     }
 
@@ -33,7 +33,7 @@ package final class APIServer: StatusService {
         options.serverToken = serverToken(settings.serverTokens)
         options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHeadersTLS)
         try await server.apply(options)
-        for complaint in AccessControl.allowlistErrors(settings.allowlist) { log.error("\(complaint)") }
+        for problem in AccessControl.allowlistErrors(settings.allowlist) { log.error("\(problem)") }
         handler.use(settings)
     }
 

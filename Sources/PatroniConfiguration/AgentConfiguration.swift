@@ -19,7 +19,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var bootstrap: BootstrapSettings?
     package var dcs: DCSSettings
     /// The DCS sections that are configured but not in use. They might have held the cluster's keys earlier.
-    package var otherStores: [DCSSettings] = []
+    package var unusedDCSSettings: [DCSSettings] = []
     package var log = LogSettings()
     package var flightRecord: FlightRecordSettings
     package var fencer = FencerMode.automatic
@@ -318,7 +318,7 @@ package struct Etcd3Settings: Sendable, Equatable {
     /// The DNS domain for discovering more servers, which are tried before `endpoints`.
     package var discovery: ServiceDomain?
     /// If true, the list is never replaced by etcd's own member list (`use_proxies`, `proxy`).
-    package var usesFixedList = false
+    package var usesOnlyConfiguredEndpoints = false
 
     package init(endpoints: [Endpoint]) { self.endpoints = endpoints }
 }

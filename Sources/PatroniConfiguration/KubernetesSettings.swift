@@ -15,7 +15,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     /// The object that holds the leader key.
     package enum LeaderObject: String, Sendable, Equatable { case auto, lease }
     /// The older lock that members also hold during a migration to a Lease.
-    package enum OlderLock: String, Sendable, Equatable { case configmaps, endpoints }
+    package enum LegacyLockObject: String, Sendable, Equatable { case configmaps, endpoints }
 
     /// The labels, in the order in which they are written to objects.
     package var labels: [KubernetesLabel]
@@ -31,11 +31,11 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var bootstrapLabels: [KubernetesLabel] = []
     package var usesEndpoints = false
     package var leaderObject = LeaderObject.auto
-    package var olderLock: OlderLock?
+    package var legacyLockObject: LegacyLockObject?
     /// If nil, the address in the pod object is used.
     package var podIP: String?
     package var ports = [Port()]
-    package var bypassesService = false
+    package var bypassesAPIService = false
     /// The path of the CA bundle, or nil for that of the service account.
     package var caFile: FilePath?
     package var retriableStatuses: Set<Int> = [500, 503, 504]
@@ -76,9 +76,9 @@ extension KubernetesSettings {
         bootstrapLabels = labels("kubernetes.bootstrap_labels")
         usesEndpoints = reader.flag("kubernetes.use_endpoints")
         leaderObject = text("leader_object").flatMap { LeaderObject(rawValue: $0.lowercased()) } ?? .auto
-        olderLock = text("migrate_lock_from").flatMap { OlderLock(rawValue: $0.lowercased()) }
+        legacyLockObject = text("migrate_lock_from").flatMap { LegacyLockObject(rawValue: $0.lowercased()) }
         podIP = text("pod_ip")
-        bypassesService = reader.flag("kubernetes.bypass_api_service")
+        bypassesAPIService = reader.flag("kubernetes.bypass_api_service")
         caFile = text("cacert").map { FilePath($0) }
         for code in reader.list("kubernetes.retriable_http_codes") ?? [] {
             guard let number = Int(code) else {

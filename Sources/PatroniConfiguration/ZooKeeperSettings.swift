@@ -13,13 +13,13 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     }
 
     /// An ACL entry that is set on every node that the agent creates.
-    package struct Grant: Sendable, Hashable {
+    package struct ACLEntry: Sendable, Hashable {
         /// ZooKeeper's permission bits: read 1, write 2, create 4, delete 8, admin 16.
         package var permissions: Int32
         package var scheme: String
         package var name: String
 
-        package static let everybody = Grant(permissions: 31, scheme: "world", name: "anyone")
+        package static let everybody = ACLEntry(permissions: 31, scheme: "world", name: "anyone")
 
     }
 
@@ -34,7 +34,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     package var root = ""
     package var usesTLS = false
     package var tls = ClientTLSSettings()
-    package var grants = [Grant.everybody]
+    package var aclEntries = [ACLEntry.everybody]
     package var authData: [AuthData] = []
 
     package init(servers: Servers) { self.servers = servers }
@@ -65,7 +65,7 @@ extension ZooKeeperSettings {
         usesTLS = reader.flag("\(section).use_ssl")
         tls = Self.tls(reader, section)
         let table = reader.table("\(section).set_acls")
-        if !table.pairs.isEmpty { grants = try table.pairs.map(Self.grant) }
+        if !table.pairs.isEmpty { aclEntries = try table.pairs.map(Self.grant) }
         authData = reader.stringPairs(in: "\(section).auth_data").map { AuthData(scheme: $0.name, secret: $0.value) }
     }
 
@@ -107,7 +107,7 @@ extension ZooKeeperSettings {
 
     /// Parses an ACL entry. `CN=pg1: [ALL]` grants permissions to a certificate's subject, and `digest:user:hash:
     /// [READ]` to a client that authenticates with that digest.
-    private static func grant(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> Grant {
+    private static func grant(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> ACLEntry {
         var rights: Int32 = 0
         for word in Setting.strings(pair.value) ?? [] {
             guard let right = Self.permissionBits[word.uppercased()] else {
@@ -118,8 +118,8 @@ extension ZooKeeperSettings {
         }
         let parts = pair.key.split(separator: ":", maxSplits: 1)
         if parts.count == 2, schemes.contains(String(parts[0])) {
-            return Grant(permissions: rights, scheme: String(parts[0]), name: String(parts[1]))
+            return ACLEntry(permissions: rights, scheme: String(parts[0]), name: String(parts[1]))
         }
-        return Grant(permissions: rights, scheme: "x509", name: pair.key)
+        return ACLEntry(permissions: rights, scheme: "x509", name: pair.key)
     }
 }

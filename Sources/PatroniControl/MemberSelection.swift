@@ -43,22 +43,22 @@ struct MemberSelection {
         let members = view.members(role)
         if names.isEmpty, members.isEmpty { throw .failed("\(view.scope) cluster doesn't have any members") }
         session.showMembers(view)
-        var wanted = names
+        var desired = names
         if !names.isEmpty {
-            wanted = names.filter { name in members.contains { $0.name.text == name } }
-            if wanted.isEmpty { throw .failed("No \(roleText) among provided members") }
+            desired = names.filter { name in members.contains { $0.name.text == name } }
+            if desired.isEmpty { throw .failed("No \(roleText) among provided members") }
         } else if action != "reinitialize" {
             return members
         } else if !isForced {
             let all = members.map(\.name.text).joined(separator: ", ")
-            wanted = [
+            desired = [
                 try await session.terminal.prompt("Which member do you want to \(action) [\(all)]?", default: "")
             ]
         }
-        for name in wanted where !members.contains(where: { $0.name.text == name }) {
+        for name in desired where !members.contains(where: { $0.name.text == name }) {
             throw .failed("\(name) is not a member of cluster")
         }
-        return members.filter { wanted.contains($0.name.text) }
+        return members.filter { desired.contains($0.name.text) }
     }
 
     /// Prompts for confirmation before the command acts.

@@ -34,7 +34,7 @@ package struct OtherLocationScanner: Sendable {
 
     package func scan() async -> [AlternateLocation] {
         var places = await scanAlternatives(configuration, nil)
-        for dcs in configuration.otherStores {
+        for dcs in configuration.unusedDCSSettings {
             let kind = AlternateLocation.Kind.dcs(dcs.section, inUse: configuration.dcs.section)
             var other = configuration
             other.dcs = dcs
@@ -57,24 +57,24 @@ package struct OtherLocationScanner: Sendable {
         }
         if case .kubernetes(var settings) = named.dcs {
             settings.usesEndpoints.toggle()
-            (settings.leaderObject, settings.olderLock) = (.auto, nil)
+            (settings.leaderObject, settings.legacyLockObject) = (.auto, nil)
             var other = named
             other.dcs = .kubernetes(settings)
             places.append(AlternateLocation(kind ?? .otherKubernetesObjects, Self.name(other), await read(other)))
         }
         // This member cannot have been the leader under a path that its credentials do not allow it to read.
-        return places.filter { if case .unreachable(let failure) = $0.finding { failure.kind != .denied } else { true } }
+        return places.filter { if case .unreachable(let failure) = $0.searchResult { failure.kind != .denied } else { true } }
     }
 
-    private func read(_ place: AgentConfiguration) async -> AlternateLocation.Finding {
+    private func read(_ place: AgentConfiguration) async -> AlternateLocation.SearchResult {
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
                 configuration: place, isControl: true, time: time, logger: .silent, environment: environment)
-            let answer = await Result.of { () async throws(DCSError) in
-                try await dcs.readNewest(by: time.now + Self.timeout)
+            let response = await Result.of { () async throws(DCSError) in
+                try await dcs.readLatestCluster(by: time.now + Self.timeout)
             }
             await dcs.close()
-            return .cluster(try answer.get())
+            return .cluster(try response.get())
         } catch { return .unreachable(error) }
     }
 
@@ -82,11 +82,11 @@ package struct OtherLocationScanner: Sendable {
         do throws(DCSError) {
             let dcs = try DCSFactory.groups(
                 configuration: place, time: time, logger: .silent, environment: environment)
-            let answer = await Result.of { () async throws(DCSError) in
+            let response = await Result.of { () async throws(DCSError) in
                 try await dcs.readGroups(by: time.now + Self.timeout)
             }
             await dcs.close()
-            return try answer.get().sorted { $0.key < $1.key }.map { group, cluster in
+            return try response.get().sorted { $0.key < $1.key }.map { group, cluster in
                 var named = place
                 named.postgres.citus = CitusSettings(group: group, database: "")
                 return AlternateLocation(kind ?? .group(group), Self.name(named), .cluster(cluster))

@@ -14,7 +14,7 @@ extension Etcd3Settings {
     /// reads once and exits, so it does not need the full server list.
     fileprivate func effective(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
-        if isControl { settings.usesFixedList = true }
+        if isControl { settings.usesOnlyConfiguredEndpoints = true }
         if tls.caFile == nil { settings.tls.verifiesServer = false }
         return settings
     }
@@ -72,8 +72,8 @@ package enum DCSFactory {
         case .kubernetes(let settings):
             let access = try KubernetesAccess.find(settings, environment: environment)
             let gateway = try KubernetesGateway(
-                access: access, bypasses: settings.bypassesService && !isControl,
-                retriable: settings.retriableStatuses, seed: seed, time: time, logger: logger)
+                access: access, bypasses: settings.bypassesAPIService && !isControl,
+                retriableStatuses: settings.retriableStatuses, seed: seed, time: time, logger: logger)
             return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
                 namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl, time: time,

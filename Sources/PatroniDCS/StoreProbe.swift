@@ -29,14 +29,14 @@ package enum DCSProbe {
             var tls = settings.tls
             tls.verifiesServer = false
             let url = "\(settings.usesTLS ? "https" : "http")://\(settings.endpoint)/v1/status/leader"
-            return await difference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference) ?? .unknown
+            return await clockDifference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference) ?? .unknown
         case .etcd(let settings), .etcd3(let settings):
             var tls = settings.tls
             tls.verifiesServer = false
             let scheme = settings.usesTLS ? "https" : "http"
             for endpoint in settings.endpoints {
                 let url = "\(scheme)://\(endpoint)/version"
-                if let found = await difference(url, tls: tls, time: time, by: deadline) { return .difference(found) }
+                if let found = await clockDifference(url, tls: tls, time: time, by: deadline) { return .difference(found) }
             }
             return .unknown
         case .kubernetes(let settings):
@@ -44,7 +44,7 @@ package enum DCSProbe {
                 return .unknown
             }
             // An error response also has a `Date` header.
-            let found = await difference(access.server.url + "/version", tls: access.tls, time: time, by: deadline)
+            let found = await clockDifference(access.server.url + "/version", tls: access.tls, time: time, by: deadline)
             return found.map(ClockComparison.difference) ?? .unknown
         }
     }
@@ -73,7 +73,7 @@ package enum DCSProbe {
                 access.credentials.bearerToken.flatMap(KubernetesAccount.init(token:))
                 ?? KubernetesAccount(namespace: namespace, name: "default")
             gateway = try KubernetesGateway(
-                access: access, bypasses: false, retriable: settings.retriableStatuses, seed: 0, time: time,
+                access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, seed: 0, time: time,
                 logger: .silent)
         } catch { return .unknown(error) }
         defer { Task { await gateway.close() } }
@@ -83,20 +83,20 @@ package enum DCSProbe {
             let call = KubernetesRequest(
                 method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.accessReview)
             do throws(DCSError) {
-                let answer = try await gateway.call(call, by: deadline)
-                if answer.json["status"]?["allowed"]?.bool != true { missing.append(right) }
+                let response = try await gateway.call(call, by: deadline)
+                if response.json["status"]?["allowed"]?.bool != true { missing.append(right) }
             } catch { return .unknown(error) }
         }
         return .known(missing: missing, of: needed, account: account)
     }
 
-    private static func difference(
+    private static func clockDifference(
         _ url: String, tls: ClientTLSSettings, time: any TimeSource, by deadline: Moment
     ) async -> Duration? {
         guard let transport = try? HTTPTransport(tls: tls, time: time) else { return nil }
         let end = min(deadline, time.now + .seconds(3))
-        guard let answer = try? await transport.send(HTTPRequest(.get, url), by: end),
-            let serverTime = answer.header("Date").flatMap(WallTime.init(httpDate:))
+        guard let response = try? await transport.send(HTTPRequest(.get, url), by: end),
+            let serverTime = response.header("Date").flatMap(WallTime.init(httpDate:))
         else { return nil }
         // The header is truncated to whole seconds, so add half a second, the average truncation error.
         return time.wallTime - (serverTime + .milliseconds(500))

@@ -29,7 +29,7 @@ package struct AgentPorts: Sendable {
     /// Nil unless this member belongs to a Citus cluster.
     package var citus: CitusDependencies?
     /// Distinguishes this process from other agents with the same member name.
-    package var instance = AgentInstance(id: "", origin: "", since: WallTime(microseconds: 0))
+    package var instance = AgentInstance(id: "", origin: "", orderingTime: WallTime(microseconds: 0))
     /// Delivers notifications to operators.
     package var notifier: any Notifier = NoNotifier()
 

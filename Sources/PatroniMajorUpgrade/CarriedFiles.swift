@@ -7,8 +7,8 @@ import SystemPackage
 
 /// The configuration can refer to any file, so only files that are known to belong to the old server are excluded.
 struct AuxiliaryFileCopier: Sendable {
-    let old: FilePath
-    let new: FilePath
+    let oldDirectory: FilePath
+    let newDirectory: FilePath
     /// Directories that are re-created empty.
     var logDirectories: Set<FilePath> = []
 
@@ -28,20 +28,20 @@ struct AuxiliaryFileCopier: Sendable {
     ]
 
     /// Files that initdb generates. Its versions must never take effect, even if the old directory has no such file.
-    private static let generated = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
+    private static let initdbFiles = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
 
     /// The size above which files, such as core dumps, are hard-linked instead of copied.
     private static let copyLimit = 16 << 20
 
     /// Copies the files. This is idempotent. Symbolic links are re-created and never followed.
     func copy() throws(FileError) {
-        for name in Self.generated { try DurableFile.remove(new.appending(name)) }
-        for name in try FileReading.names(in: old)
+        for name in Self.initdbFiles { try DurableFile.remove(newDirectory.appending(name)) }
+        for name in try FileReading.names(in: oldDirectory)
         where !Self.serverDirectories.contains(name) && !Self.stateFiles.contains(name) && !name.hasPrefix(".s.PGSQL.") {
-            try FileTree.remove(new.appending(name))
-            try copy(old.appending(name), to: new.appending(name))
+            try FileTree.remove(newDirectory.appending(name))
+            try copy(oldDirectory.appending(name), to: newDirectory.appending(name))
         }
-        try DurableFile.syncDirectory(new)
+        try DurableFile.syncDirectory(newDirectory)
     }
 
     private func copy(_ source: FilePath, to target: FilePath) throws(FileError) {

@@ -8,7 +8,7 @@ struct InitdbSettings: Sendable, Hashable {
     var characterType: String
     var hasChecksums: Bool
     /// The WAL segment size in megabytes.
-    var segmentSize: Int64
+    var segmentSizeMB: Int64
     var superuser: String
 
     static let query = """
@@ -27,7 +27,7 @@ struct InitdbSettings: Sendable, Hashable {
         self.collation = collation
         characterType = type
         hasChecksums = row["checksums"] == "on"
-        segmentSize = segment
+        segmentSizeMB = segment
         self.superuser = superuser
     }
 
@@ -35,7 +35,7 @@ struct InitdbSettings: Sendable, Hashable {
     func initdbOptions(version: Int) -> [String] {
         var options = [
             "--encoding=\(encoding)", "--lc-collate=\(collation)", "--lc-ctype=\(characterType)",
-            "--username=\(superuser)", "--wal-segsize=\(segmentSize)", "--auth=reject", "--no-sync",
+            "--username=\(superuser)", "--wal-segsize=\(segmentSizeMB)", "--auth=reject", "--no-sync",
         ]
         if hasChecksums {
             options.append("--data-checksums")

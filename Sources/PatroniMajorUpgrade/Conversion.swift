@@ -12,27 +12,27 @@ import SystemPackage
 struct UpgradeContext: Sendable {
     var configuration: MemberConfiguration
     var facts: UpgradeFacts
-    var oldPrograms: PostgresPrograms
-    var newPrograms: PostgresPrograms
+    var oldBinaries: PostgresBinaries
+    var newBinaries: PostgresBinaries
     var newVersion: Int
     var time: any TimeSource
 
     /// Creates an empty cluster whose initdb settings match the member's, as pg_upgrade requires.
     func initialize(
-        _ directory: FilePath, programs: PostgresPrograms, version: Int, options: [String] = [],
+        _ directory: FilePath, binaries: PostgresBinaries, version: Int, options: [String] = [],
         in workspace: UpgradeWorkspace, by deadline: Moment
     ) async throws(JobFailure) {
-        let data = configuration.layout.data
+        let data = configuration.layout.dataDirectory
         let mode = try await runFileOperation { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
         var arguments = facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
         if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
-        try await workspace.runChecked(programs.path(.initdb), arguments, with: programs, by: deadline)
+        try await workspace.runChecked(binaries.path(.initdb), arguments, with: binaries, by: deadline)
     }
 }
 
 /// An empty cluster of the new version that has started once with the member's configuration.
 struct Conversion: Sendable {
-    let subject: UpgradeContext
+    let context: UpgradeContext
     /// The member's real layout, or that of a rehearsal.
     let layout: UpgradeLayout
     let server: IsolatedServer
@@ -44,26 +44,26 @@ struct Conversion: Sendable {
     /// Creates the empty cluster without affecting the old server, which can be running. `lastTimeline` is the highest
     /// timeline recorded in the DCS.
     init(
-        _ subject: UpgradeContext, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
+        _ context: UpgradeContext, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
-        let (workspace, programs, version) = (layout.workspace, subject.newPrograms, subject.newVersion)
-        let configuration = subject.configuration
+        let (workspace, binaries, version) = (layout.workspace, context.newBinaries, context.newVersion)
+        let configuration = context.configuration
         let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try workspace.create()
-            return layout.staged
+            return layout.stagedDirectory
         }
-        try await subject.initialize(staged, programs: programs, version: version, in: workspace, by: deadline)
+        try await context.initialize(staged, binaries: binaries, version: version, in: workspace, by: deadline)
         let listing = try await workspace.run(
-            programs.path(.postgres), ["--single", "-D", staged.string, "template1"], with: programs,
+            binaries.path(.postgres), ["--single", "-D", staged.string, "template1"], with: binaries,
             input: VersionCapabilities.query + "\n", by: deadline)
         capabilities = VersionCapabilities(singleUserOutput: listing.output)
         if capabilities.defaults.isEmpty { throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)") }
-        timeline = try await UpgradeTimeline(after: lastTimeline, configuration, programs: programs, by: deadline)
+        timeline = try await UpgradeTimeline(after: lastTimeline, configuration, binaries: binaries, by: deadline)
         try await workspace.runChecked(
-            programs.path(.resetWAL), timeline.resetArguments + [staged.string], with: programs, by: deadline)
-        let disabled = try await configuration.copyFiles(to: staged, for: programs, by: deadline)
+            binaries.path(.resetWAL), timeline.resetArguments + [staged.string], with: binaries, by: deadline)
+        let disabled = try await configuration.copyFiles(to: staged, for: binaries, by: deadline)
         try await runFileOperation { () throws(FileError) in
-            for file in subject.facts.files.map({ configuration.layout.data.pushing(FilePath($0)) })
+            for file in context.facts.referencedFiles.map({ configuration.layout.dataDirectory.pushing(FilePath($0)) })
             where FileReading.exists(file)
                 && !FileReading.exists(configuration.layout.relocating(file, to: staged))
             {
@@ -71,39 +71,39 @@ struct Conversion: Sendable {
             }
         }
         let written = try await configuration.isolatedServer(
-            on: staged, programs: programs, version: version, in: workspace, by: deadline)
+            on: staged, binaries: binaries, version: version, in: workspace, by: deadline)
         omittedSettingWarnings =
             disabled.sorted().map { "PostgreSQL \(version) has no setting \"\($0)\": it is commented out" }
             + written.warnings.map { "PostgreSQL \(version): \($0)" }
-        (self.subject, self.layout, server) = (subject, layout, written.server)
+        (self.context, self.layout, server) = (context, layout, written.server)
         try await server.run(.configured, by: deadline)
     }
 
     /// Runs pg_upgrade from the stopped old cluster, starts the new cluster once more, and marks it as converted. The
     /// old cluster remains usable, because no table has been modified.
     func run(by deadline: Moment) async throws(JobFailure) -> (database: ConvertedDatabase, result: ConversionResult) {
-        let (configuration, facts, staged) = (subject.configuration, subject.facts, server.data)
+        let (configuration, facts, staged) = (context.configuration, context.facts, server.dataDirectory)
         let old = try await configuration.isolatedServer(
-            on: layout.data, programs: subject.oldPrograms, version: facts.version, in: layout.workspace, by: deadline
+            on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace, by: deadline
         ).server
         let last = try await controlData(of: old, by: deadline)
         let output = try await PgUpgrade(old: old, new: server, superuser: facts.initdbSettings.superuser).run(by: deadline)
         // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
-        try await configuration.copyFiles(to: staged, for: server.programs, by: deadline)
+        try await configuration.copyFiles(to: staged, for: server.binaries, by: deadline)
         let current = try await controlData(of: server, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
         else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
         try await runFileOperation { () throws(FileError) in
             try timeline.writeHistory(
-                from: layout.data, leaving: oldTimeline, after: checkpoint, to: staged, version: server.version, facts)
+                from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged, version: server.version, facts)
         }
         try await server.run(.configured, by: deadline)
         let database = try await runFileOperation { () throws(FileError) -> ConvertedDatabase in
             try saveReport(output)
             let walDirectory = try ExternalWALDirectory(layout).save(since: checkpoint, segmentSize: facts.segmentBytes)
             let database = ConvertedDatabase(
-                identifier: current.systemIdentifier, oldVersion: facts.version, binDirectory: server.programs.binDirectory,
-                retired: layout.retiredPath(version: facts.version), walDirectory: walDirectory, disposal: .tablespaces)
+                systemIdentifier: current.systemIdentifier, oldVersion: facts.version, binDirectory: server.binaries.binDirectory,
+                retiredPath: layout.retiredPath(version: facts.version), walDirectory: walDirectory, disposal: .tablespaces)
             try database.write(in: layout)
             return database
         }
@@ -116,7 +116,7 @@ struct Conversion: Sendable {
     private func controlData(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
         do throws(ControlDataError) {
             return try await ControlDataReader(
-                dataDirectory: server.data, programs: server.programs, time: subject.time
+                dataDirectory: server.dataDirectory, binaries: server.binaries, time: context.time
             ).read(by: deadline)
         } catch { throw JobFailure(error.description) }
     }
@@ -124,7 +124,7 @@ struct Conversion: Sendable {
     /// Saves pg_upgrade's output and SQL scripts. `delete_old_cluster.sh` is discarded, because after the swap it would
     /// delete the new cluster. This call blocks.
     private func saveReport(_ output: String) throws(FileError) {
-        let (workspace, report) = (layout.workspace.path, layout.report)
+        let (workspace, report) = (layout.workspace.path, layout.reportDirectory)
         try FileTree.remove(report)
         try FileTree.create(report)
         try AtomicFile.write(report.appending("pg_upgrade.log"), output)

@@ -11,12 +11,12 @@ import SystemPackage
 /// A marker that is written to the workspace after pg_upgrade or the base backup has succeeded. From then on, only the
 /// DCS determines which of the two clusters is valid.
 struct ConvertedDatabase: Sendable, Hashable {
-    var identifier: SystemIdentifier
+    var systemIdentifier: SystemIdentifier
     var oldVersion: Int
     /// The directory of the new binaries.
     var binDirectory: FilePath
     /// The path to which the old data directory is renamed. Earlier releases did not record it.
-    var retired: FilePath?
+    var retiredPath: FilePath?
     /// The target of the `pg_wal` symbolic link.
     var walDirectory: FilePath?
     /// What to delete of the old data, or nil to keep it until the operator deletes it.
@@ -28,11 +28,11 @@ struct ConvertedDatabase: Sendable, Hashable {
     static func read(in layout: UpgradeLayout) -> ConvertedDatabase? {
         guard let text = try? FileReading.text(marker(layout)), let json = try? JSON.parse(text),
             let identifier = json["identifier"]?.string.flatMap(SystemIdentifier.init),
-            let version = json["old_version"]?.int, let programs = json["bin_dir"]?.string
+            let version = json["old_version"]?.int, let binaries = json["bin_dir"]?.string
         else { return nil }
         return ConvertedDatabase(
-            identifier: identifier, oldVersion: Int(version), binDirectory: FilePath(programs),
-            retired: json["retired"]?.string.map { FilePath($0) },
+            systemIdentifier: identifier, oldVersion: Int(version), binDirectory: FilePath(binaries),
+            retiredPath: json["retired"]?.string.map { FilePath($0) },
             walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
             disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
     }
@@ -40,31 +40,31 @@ struct ConvertedDatabase: Sendable, Hashable {
     /// Writes the marker durably. This call blocks.
     func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
-            "identifier": .string(identifier.text), "old_version": .int(Int64(oldVersion)),
-            "bin_dir": .string(binDirectory.string), "retired": .init(retired?.string),
+            "identifier": .string(systemIdentifier.text), "old_version": .int(Int64(oldVersion)),
+            "bin_dir": .string(binDirectory.string), "retired": .init(retiredPath?.string),
             "wal_dir": .init(walDirectory?.string),
             "disposal": .init(disposal?.rawValue),
         ]
         try AtomicFile.write(Self.marker(layout), json.text())
-        try DurableFile.syncDirectory(layout.data.removingLastComponent())
+        try DurableFile.syncDirectory(layout.dataDirectory.removingLastComponent())
     }
 
     /// Makes the new cluster the data directory and returns the new path of the old one. It can be repeated after an
     /// interruption at any point. `current` is the directory of the binaries in use. This call blocks.
-    func swapIntoPlace(in layout: UpgradeLayout, programs current: FilePath) throws(FileError) -> FilePath {
-        var old = retired ?? layout.sibling("-old-\(oldVersion)")
-        let staged = layout.staged
+    func swapIntoPlace(in layout: UpgradeLayout, binaries current: FilePath) throws(FileError) -> FilePath {
+        var old = retiredPath ?? layout.sibling("-old-\(oldVersion)")
+        let staged = layout.stagedDirectory
         if FileReading.exists(staged) {
-            if FileReading.exists(layout.data) {
+            if FileReading.exists(layout.dataDirectory) {
                 if FileReading.exists(old) { old = layout.retiredPath(version: oldVersion) }
-                try DurableFile.move(layout.data, to: old)
+                try DurableFile.move(layout.dataDirectory, to: old)
             }
             if let walDirectory { try ExternalWALDirectory(layout).handOver(walDirectory, retired: old) }
             if current != binDirectory {
-                try BinDirectoryOverride.write(binDirectory, insteadOf: current, for: layout.configured)
+                try BinDirectoryOverride.write(binDirectory, insteadOf: current, for: layout.configuredDataDirectory)
             }
             try RetiredData.record(disposal.map { RetiredData(path: old, disposal: $0) }, in: layout)
-            try DurableFile.move(staged, to: layout.data)
+            try DurableFile.move(staged, to: layout.dataDirectory)
         }
         try DurableFile.remove(Self.marker(layout))
         try layout.workspace.remove()
@@ -82,13 +82,13 @@ extension UpgradeLayout {
     }
 
     private func removeNewCluster(time: any TimeSource) async throws(JobFailure) {
-        let (staged, isPresent) = await offPool { (self.staged, FileReading.exists(workspace.path)) }
+        let (staged, isPresent) = await offPool { (self.stagedDirectory, FileReading.exists(workspace.path)) }
         guard isPresent else { return }
-        try await workspace.terminateProcesses(on: [data, staged], time: time)
+        try await workspace.terminateProcesses(on: [dataDirectory, staged], time: time)
         try await runFileOperation { () throws(FileError) in
             let marker = ConvertedDatabase.marker(self)
-            if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(data) {
-                throw FileError("return to the old cluster in", data, .notFound)
+            if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(dataDirectory) {
+                throw FileError("return to the old cluster in", dataDirectory, .notFound)
             }
             try restoreControlFile()
             try DurableFile.remove(marker)
@@ -110,7 +110,7 @@ extension UpgradeLayout {
     /// Restores the control file, which pg_upgrade renames before it links the first table. The old cluster is intact
     /// as long as the new one has not served a client. This call blocks.
     func restoreControlFile() throws(FileError) {
-        let (control, disabled) = (data.appending("global/pg_control"), data.appending("global/pg_control.old"))
+        let (control, disabled) = (dataDirectory.appending("global/pg_control"), dataDirectory.appending("global/pg_control.old"))
         if !FileReading.exists(control), FileReading.exists(disabled) {
             try DurableFile.move(disabled, to: control)
         }

@@ -16,12 +16,12 @@ struct IsolatedServer: Sendable {
         case listening(host: String, port: Int)
     }
 
-    let data: FilePath
-    let programs: PostgresPrograms
+    let dataDirectory: FilePath
+    let binaries: PostgresBinaries
     let version: Int
     let workspace: UpgradeWorkspace
     /// The settings that the agent passes on the command line, where they override `postgresql.auto.conf`.
-    let controlled: [(name: String, value: String)]
+    let commandLineSettings: [(name: String, value: String)]
     /// Whether unarchived WAL must be kept, because the cluster might return to this data directory.
     let preservesArchiveQueue: Bool
 
@@ -32,8 +32,8 @@ struct IsolatedServer: Sendable {
     /// values that they override.
     func options(_ access: Access) -> String {
         var settings =
-            controlled + [
-                ("config_file", configurationName), ("data_directory", data.string),
+            commandLineSettings + [
+                ("config_file", configurationName), ("data_directory", dataDirectory.string),
                 ("external_pid_file", "pg_stat_tmp/isolated.pid"), ("logging_collector", "off"),
                 ("log_destination", "stderr"), ("synchronous_standby_names", ""),
                 // These settings prevent subscriptions, schedulers and other background workers from running.
@@ -64,18 +64,18 @@ struct IsolatedServer: Sendable {
         let options =
             "-b -p \(port) \(options(access)) -c listen_addresses='\(host)' -c unix_socket_directories='\(sockets.string)'"
         let (control, common) = (
-            programs.path(.pgCtl), ["--wait", "--timeout=600", "--pgdata=\(data.string)"]
+            binaries.path(.pgCtl), ["--wait", "--timeout=600", "--pgdata=\(dataDirectory.string)"]
         )
         let result = try await workspace.run(
-            control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: programs, by: deadline)
+            control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: binaries, by: deadline)
         if !result.isSuccess {
             let end = await offPool { (try? FileReading.tail(of: log, atMost: 4096)) ?? [] }
-            let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.text(String(decoding: $0, as: UTF8.self)) }
+            let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.redactText(String(decoding: $0, as: UTF8.self)) }
             throw JobFailure(
                 "PostgreSQL \(version) does not start with this member's configuration: "
                     + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))
         }
         try await body()
-        try await workspace.runChecked(control, ["stop", "--mode=fast"] + common, with: programs, by: deadline)
+        try await workspace.runChecked(control, ["stop", "--mode=fast"] + common, with: binaries, by: deadline)
     }
 }

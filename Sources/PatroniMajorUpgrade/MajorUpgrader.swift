@@ -68,8 +68,8 @@ package final class MajorUpgrader {
         }
         return UpgradeContext(
             configuration: MemberConfiguration(server: try await instance.server(), layout: await readLayout()),
-            facts: facts, oldPrograms: await instance.programs.withResolvedDirectory(),
-            newPrograms: try await instance.programs.targetBinaries(of: request, from: facts.version, by: deadline),
+            facts: facts, oldBinaries: await instance.binaries.withResolvedDirectory(),
+            newBinaries: try await instance.binaries.targetBinaries(of: request, from: facts.version, by: deadline),
             newVersion: request.version, time: time)
     }
 
@@ -104,12 +104,12 @@ package final class MajorUpgrader {
         let rehearsedSettings = instance.settings
         do throws(JobFailure) {
             let subject = try await readSubject(request, by: deadline)
-            (report.oldVersion, report.receivers) = (subject.facts.version, subject.facts.receivers)
-            report.binDirectory = subject.newPrograms.binDirectory.string
-            report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newPrograms.binDirectory)")
+            (report.oldVersion, report.replicationClientNames) = (subject.facts.version, subject.facts.physicalReceiverNames)
+            report.binDirectory = subject.newBinaries.binDirectory.string
+            report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newBinaries.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.isPossible {
-                try await Rehearsal(subject: subject, connectionString: connections.maintenanceParameters).run(
+                try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(
                     &report, by: deadline)
             }
             if report.isPossible, subject.facts.isPrimary {
@@ -133,7 +133,7 @@ package final class MajorUpgrader {
             $0.request == request && $0.settings == instance.settings && time.now - $0.at < Self.rehearsalValidity
         }
         if report.isPossible, isRehearsed != true {
-            try await Rehearsal(subject: subject, connectionString: connections.maintenanceParameters).run(&report, by: deadline)
+            try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(&report, by: deadline)
         }
         if let obstacle = report.firstObstacle { throw JobFailure(obstacle) }
         attempt.prepared = try await Conversion(
@@ -142,10 +142,10 @@ package final class MajorUpgrader {
 
     package func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult {
         guard let conversion = attempt.prepared else { throw JobFailure("the upgrade has not been prepared") }
-        guard conversion.subject.configuration.server.settings == instance.settings else {
+        guard conversion.context.configuration.server.settings == instance.settings else {
             throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
         }
-        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         // The agent must not adopt the servers that pg_upgrade starts.
         return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> ConversionResult in
             var result: ConversionResult
@@ -155,21 +155,21 @@ package final class MajorUpgrader {
                 throw error
             }
             attempt.converted = result.identifier
-            let subject = conversion.subject
+            let subject = conversion.context
             result.advice = conversion.omittedSettingWarnings + subject.facts.followUps(conversion.capabilities) + result.advice
-            if let warning = await subject.registrationWarning() { result.advice.append(warning) }
+            if let warning = await subject.debianRegistrationWarning() { result.advice.append(warning) }
             result.advice.append(
-                "pg_upgrade's output and scripts are in \"\(conversion.layout.report)\" on \(instance.name)")
+                "pg_upgrade's output and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
             return result
         }
     }
 
     package func activateUpgradedCluster() async throws(JobFailure) {
-        let (layout, current) = (await readLayout(), instance.programs.binDirectory)
+        let (layout, current) = (await readLayout(), instance.binaries.binDirectory)
         do throws(JobFailure) {
             let found = try await runFileOperation { () throws(FileError) -> (ConvertedDatabase, FilePath)? in
                 guard let database = ConvertedDatabase.read(in: layout) else { return nil }
-                return (database, try database.swapIntoPlace(in: layout, programs: current))
+                return (database, try database.swapIntoPlace(in: layout, binaries: current))
             }
             endAttempt()
             guard let (database, old) = found else { return }
@@ -193,7 +193,7 @@ package final class MajorUpgrader {
             attempt.prepared = nil
             do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
                 attempt.failure = "could not withdraw the upgrade: \(error)"
-                attempt.converted = await offPool { ConvertedDatabase.read(in: layout)?.identifier }
+                attempt.converted = await offPool { ConvertedDatabase.read(in: layout)?.systemIdentifier }
                 throw error
             }
             if !tracker.isRunning { endAttempt() }
@@ -208,7 +208,7 @@ package final class MajorUpgrader {
                 RetiredData.read(in: layout)
             )
         }
-        (attempt.converted, hasRetiredCopy) = (converted?.identifier, retired?.disposal == .everything)
+        (attempt.converted, hasRetiredCopy) = (converted?.systemIdentifier, retired?.disposal == .everything)
         // The cleanup runs in the background, so that it cannot delay the renewal of a running primary's lease.
         isRehearsing = true
         Task {
@@ -225,15 +225,15 @@ package final class MajorUpgrader {
     /// pg_upgrade migrates no statistics before PostgreSQL 18, and only some of them in later versions.
     package func analyze(by deadline: Moment) async throws(JobFailure) {
         await disposeOfRetiredData(.tablespaces)
-        let version = await instance.programs.majorVersion(by: deadline) ?? 0
+        let version = await instance.binaries.majorVersion(by: deadline) ?? 0
         var login = connections.maintenanceParameters
         var environment = PgUpgrade.environment(version: version)
         (environment["PGPASSWORD"], login["password"], login["options"]) = (login["password"], nil, nil)
         var arguments = ["--all", "--analyze-in-stages", "--maintenance-db=\(login.text(version: version * 10000))"]
         if version >= 18 { arguments.append("--missing-stats-only") }
         do throws(ProgramError) {
-            let result = try await instance.programs.run(
-                instance.programs.path(.vacuum), arguments, environment: environment, by: deadline)
+            let result = try await instance.binaries.run(
+                instance.binaries.path(.vacuum), arguments, environment: environment, by: deadline)
             if !result.isSuccess { throw ProgramError.notStarted(executable: "vacuumdb", reason: result.errorSummary) }
         } catch { throw JobFailure(error.description) }
     }
@@ -242,13 +242,13 @@ package final class MajorUpgrader {
 
     package func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? {
         // The old binaries might have been removed already.
-        let current = await instance.programs.majorVersion(by: deadline) ?? 0
+        let current = await instance.binaries.majorVersion(by: deadline) ?? 0
         if current >= request.version { return nil }
-        return try await instance.programs.targetBinaries(of: request, from: current, by: deadline).binDirectory
+        return try await instance.binaries.targetBinaries(of: request, from: current, by: deadline).binDirectory
     }
 
     package func useBinaries(in directory: FilePath) async throws(JobFailure) {
-        let (data, current) = (instance.settings.dataDirectory, instance.programs.binDirectory)
+        let (data, current) = (instance.settings.dataDirectory, instance.binaries.binDirectory)
         try await runFileOperation { () throws(FileError) in try BinDirectoryOverride.write(directory, insteadOf: current, for: data) }
         endAttempt()
     }
@@ -262,16 +262,16 @@ package final class MajorUpgrader {
         let (server, layout) = (try await instance.server(), await readLayout())
         let replica = ReplicaUpgrade(
             configuration: MemberConfiguration(server: server, layout: layout),
-            newPrograms: try await instance.programs.targetBinaries(
+            newBinaries: try await instance.binaries.targetBinaries(
                 of: plan.request, from: server.version / 10000, by: time.now + .seconds(60)),
-            newVersion: plan.version,
+            newVersion: plan.targetVersion,
             isStrictlySynchronous: instance.cluster.isSynchronous && instance.cluster.isSynchronousModeStrict,
             logger: log, time: time)
         try await layout.rollBack(time: time)
         let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
         let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (
-                layout.blockers(version: plan.version).first, try ReplicaUpgrade.spaceShortage(in: layout),
+                layout.blockers(version: plan.targetVersion).first, try ReplicaUpgrade.spaceShortage(in: layout),
                 replica.configuration.isDelayedReplica
             )
         }
@@ -284,7 +284,7 @@ package final class MajorUpgrader {
         }
         if obstacle != nil { return .needsEmptyDirectory }
         let discardsOldTables = shortage != nil || deletion == .requested
-        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
             log.warning("deleting the tables of the old cluster before the base backup")
             try await replica.discardOldTables()

@@ -29,7 +29,7 @@ struct MemberConfiguration: Sendable {
     var isDelayedReplica: Bool {
         let name = "recovery_min_apply_delay"
         let configured = ServerParameters.recoveryConfiguration(server)[name].map { [$0] } ?? []
-        return (configured + settingsFiles(in: layout.data).values(of: name))
+        return (configured + settingsFiles(in: layout.dataDirectory).values(of: name))
             .contains { ParameterNumber.integer($0, unit: "ms") != 0 }
     }
 
@@ -37,43 +37,43 @@ struct MemberConfiguration: Sendable {
     /// the names of those settings.
     @discardableResult
     func copyFiles(
-        to directory: FilePath, for programs: PostgresPrograms, by deadline: Moment
+        to directory: FilePath, for binaries: PostgresBinaries, by deadline: Moment
     ) async throws(JobFailure) -> Set<String> {
         let files = try await runFileOperation { () throws(FileError) -> SettingsFiles in
             let logs =
                 ["log", "pg_log", parameters["log_directory"] ?? "log"]
-                + settingsFiles(in: layout.data).values(of: "log_directory")
-            let directories = logs.map { layout.relocating(layout.data.pushing(FilePath($0)), to: layout.data) }
-            try AuxiliaryFileCopier(old: layout.data, new: directory, logDirectories: Set(directories)).copy()
+                + settingsFiles(in: layout.dataDirectory).values(of: "log_directory")
+            let directories = logs.map { layout.relocating(layout.dataDirectory.pushing(FilePath($0)), to: layout.dataDirectory) }
+            try AuxiliaryFileCopier(oldDirectory: layout.dataDirectory, newDirectory: directory, logDirectories: Set(directories)).copy()
             return settingsFiles(in: directory)
         }
-        let unknown = try await programs.unknownSettings(among: files.names, by: deadline)
+        let unknown = try await binaries.unknownSettings(among: files.names, by: deadline)
         return try await runFileOperation { () throws(FileError) in try files.disable(unknown, below: directory) }
     }
 
     /// Writes the `postgresql.conf` that the agent would write for `directory` into the workspace. Also returns the agent's
     /// warnings about parameters that it omits or corrects.
     func isolatedServer(
-        on directory: FilePath, programs: PostgresPrograms, version: Int, in workspace: UpgradeWorkspace,
+        on directory: FilePath, binaries: PostgresBinaries, version: Int, in workspace: UpgradeWorkspace,
         by deadline: Moment
     ) async throws(JobFailure) -> (server: IsolatedServer, warnings: [String]) {
         var target = server
         target.version = version * 10000
         target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory)
-        var wanted = ServerParameters.desired(target)
+        var desired = ServerParameters.desired(target)
         let access = ["hba_file": server.files.hostBasedAuthentication, "ident_file": server.files.identityMap]
         for (name, path) in access {
-            wanted[name] = layout.relocating(wanted[name].map { FilePath($0) } ?? path, to: directory).string
+            desired[name] = layout.relocating(desired[name].map { FilePath($0) } ?? path, to: directory).string
         }
-        let known = await ConfiguredValues.supportedSettings(programs, by: deadline)
-        let file = ServerConfiguration(target, knownSettings: known).text(DesiredConfiguration(parameters: wanted))
-        let controlled = ServerParameters.options(wanted).filter { option in
+        let known = await ConfiguredValues.supportedSettings(binaries, by: deadline)
+        let file = ServerConfiguration(target, knownSettings: known).text(DesiredConfiguration(parameters: desired))
+        let controlled = ServerParameters.options(desired).filter { option in
             !["listen_addresses", "port", "cluster_name", "max_worker_processes"].contains(option.name)
                 && option.value.allSatisfy { $0.isLetter || $0.isNumber }
         }
         let isolated = IsolatedServer(
-            data: directory, programs: programs, version: version, workspace: workspace, controlled: controlled,
-            preservesArchiveQueue: directory == layout.data)
+            dataDirectory: directory, binaries: binaries, version: version, workspace: workspace, commandLineSettings: controlled,
+            preservesArchiveQueue: directory == layout.dataDirectory)
         try await runFileOperation { () throws(FileError) in
             try AtomicFile.write(workspace.path.appending(isolated.configurationName), file.text)
         }

@@ -18,7 +18,7 @@ enum UpgradeProgram: String, CaseIterable {
     case psql
 }
 
-extension PostgresPrograms {
+extension PostgresBinaries {
     func path(_ program: UpgradeProgram) -> String {
         binDirectory.appending(program.rawValue).string
     }
@@ -41,7 +41,7 @@ extension PostgresPrograms {
     /// Returns the binaries of `version` from the given directory or the usual ones, or nil if they are not found.
     /// Custom names from `bin_name` also apply to them.
     func findVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
-        -> PostgresPrograms?
+        -> PostgresBinaries?
     {
         let directories = given.map { [FilePath($0)] } ?? [binDirectory] + candidateDirectories(of: version, insteadOf: old)
         for directory in directories {
@@ -55,7 +55,7 @@ extension PostgresPrograms {
     /// Returns the binaries that the upgrade request specifies. Throws if they are not installed on this host.
     func targetBinaries(
         of request: UpgradeRequest, from old: Int, by deadline: Moment
-    ) async throws(JobFailure) -> PostgresPrograms {
+    ) async throws(JobFailure) -> PostgresBinaries {
         guard let found = await findVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline) else {
             let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
             throw JobFailure(
@@ -65,7 +65,7 @@ extension PostgresPrograms {
     }
 
     /// Returns the same binaries with an explicit directory, which pg_upgrade requires even if they are on `PATH`.
-    func withResolvedDirectory() async -> PostgresPrograms {
+    func withResolvedDirectory() async -> PostgresBinaries {
         guard binDirectory.isEmpty else { return self }
         let server = path(.postgres)
         let found = await offPool { SystemInfo.findExecutable(server).map { FileReading.realPath($0) ?? $0 } }

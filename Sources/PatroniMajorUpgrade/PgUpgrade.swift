@@ -22,16 +22,16 @@ struct PgUpgrade: Sendable {
         let (workspace, port) = (new.workspace, UpgradeWorkspace.port)
         let sockets = await offPool { workspace.socketDirectory }
         let arguments = [
-            "--old-bindir=\(old.programs.binDirectory)", "--new-bindir=\(new.programs.binDirectory)",
-            "--old-datadir=\(old.data.string)", "--new-datadir=\(new.data.string)", "--username=\(superuser)",
+            "--old-bindir=\(old.binaries.binDirectory)", "--new-bindir=\(new.binaries.binDirectory)",
+            "--old-datadir=\(old.dataDirectory.string)", "--new-datadir=\(new.dataDirectory.string)", "--username=\(superuser)",
             "--socketdir=\(sockets.string)", "--old-port=\(port)", "--new-port=\(port)", "--link", "--jobs=4",
             "--old-options=\(old.options(.upgradeOnly))", "--new-options=\(new.options(.upgradeOnly))",
         ]
         let result = try await workspace.run(
-            new.programs.path(.upgrade), arguments, with: new.programs,
+            new.binaries.path(.upgrade), arguments, with: new.binaries,
             environment: Self.environment(version: old.version), by: deadline)
         if result.isSuccess { return result.output }
-        throw JobFailure("pg_upgrade: \(Self.errorSummary(result, await offPool { details() }))")
+        throw JobFailure("pg_upgrade: \(Self.errorSummary(result, await offPool { errorDetails() }))")
     }
 
     /// Returns the output after the last successful step as one line, followed by `details`.
@@ -70,16 +70,16 @@ struct PgUpgrade: Sendable {
     static func errorLines(_ text: String) -> [String] {
         text.split(whereSeparator: \.isNewline)
             .filter { line in ["error:", "ERROR:", "FATAL:"].contains { line.contains($0) } }
-            .map { Redaction.text($0.trimmed) }
+            .map { Redaction.redactText($0.trimmed) }
     }
 
     /// Extracts details from the logs and lists that pg_upgrade refers to, because they are deleted with the new
     /// cluster. Before version 15, it writes them to its working directory. This call blocks.
-    private func details() -> [String] {
+    private func errorDetails() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
             ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }
         }
-        let run = entries(new.data.appending("pg_upgrade_output.d")).last ?? new.workspace.path
+        let run = entries(new.dataDirectory.appending("pg_upgrade_output.d")).last ?? new.workspace.path
         return (entries(run) + entries(run.appending("log"))).flatMap { file -> [String] in
             if file.extension == "txt" {
                 let text = (try? FileReading.text(file, limit: 64 << 20)) ?? ""

@@ -9,39 +9,39 @@ import PatroniSupport
 import SystemPackage
 
 struct Rehearsal: Sendable {
-    let subject: UpgradeContext
+    let context: UpgradeContext
     /// The agent's connection string for the real server.
     let connectionString: ConnectionString
 
-    private var layout: UpgradeLayout { subject.configuration.layout.rehearsal }
-    private var facts: UpgradeFacts { subject.facts }
+    private var layout: UpgradeLayout { context.configuration.layout.rehearsal }
+    private var facts: UpgradeFacts { context.facts }
 
     /// Runs the rehearsal, adds its findings to `report` and cleans up. A replica only starts the new version with its
     /// own configuration, because its schema will come from the primary.
     func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
-        try await Self.remove(layout, time: subject.time)
+        try await Self.remove(layout, time: context.time)
         do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
-            try? await Self.remove(layout, time: subject.time)
+            try? await Self.remove(layout, time: context.time)
             throw error
         }
-        try await Self.remove(layout, time: subject.time)
+        try await Self.remove(layout, time: context.time)
     }
 
     private func perform(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
-        let conversion = try await Conversion(subject, in: layout, lastTimeline: nil, by: deadline)
-        report.addFinding(.ok, "PostgreSQL \(subject.newVersion) starts with this member's configuration")
+        let conversion = try await Conversion(context, in: layout, lastTimeline: nil, by: deadline)
+        report.addFinding(.ok, "PostgreSQL \(context.newVersion) starts with this member's configuration")
         for text in conversion.omittedSettingWarnings { report.addFinding(.notice, text) }
-        facts.compare(with: conversion.capabilities, version: subject.newVersion, &report)
+        facts.compare(with: conversion.capabilities, version: context.newVersion, &report)
         guard facts.isPrimary, report.isPossible else { return }
         try await copySchema(by: deadline)
-        let began = subject.time.now
+        let began = context.time.now
         let (database, result) = try await conversion.run(by: deadline)
         // Two seconds are added, because the real upgrade also stops and starts the server and writes to the DCS.
-        report.estimatedDowntime = subject.time.now - began + .seconds(2)
+        report.estimatedDowntime = context.time.now - began + .seconds(2)
         for text in result.advice { report.addFinding(.notice, text) }
         try await verifyLogin(to: conversion.server, by: deadline)
         _ = try await runFileOperation { () throws(FileError) in
-            try database.swapIntoPlace(in: layout, programs: subject.oldPrograms.binDirectory)
+            try database.swapIntoPlace(in: layout, binaries: context.oldBinaries.binDirectory)
         }
         report.addFinding(
             .ok, "pg_upgrade converted a copy of the schema, the login works, and the directories can be exchanged")
@@ -50,16 +50,16 @@ struct Rehearsal: Sendable {
     /// Creates a cluster of the old version with the same roles, databases and object IDs. It has no tablespaces, because their
     /// directories belong to the real server.
     private func copySchema(by deadline: Moment) async throws(JobFailure) {
-        let (workspace, programs, configuration) = (layout.workspace, subject.oldPrograms, subject.configuration)
+        let (workspace, binaries, configuration) = (layout.workspace, context.oldBinaries, context.configuration)
         let hasSeparateWAL = try await runFileOperation { () throws(FileError) in
             try !configuration.layout.externalDirectories(.wal).isEmpty
         }
-        try await subject.initialize(
-            layout.data, programs: programs, version: facts.version,
+        try await context.initialize(
+            layout.dataDirectory, binaries: binaries, version: facts.version,
             options: hasSeparateWAL ? ["--waldir=\(layout.sibling(".wal").string)"] : [], in: workspace, by: deadline)
-        try await configuration.copyFiles(to: layout.data, for: programs, by: deadline)
+        try await configuration.copyFiles(to: layout.dataDirectory, for: binaries, by: deadline)
         let server = try await configuration.isolatedServer(
-            on: layout.data, programs: programs, version: facts.version, in: workspace, by: deadline
+            on: layout.dataDirectory, binaries: binaries, version: facts.version, in: workspace, by: deadline
         ).server
         let sockets = await offPool { workspace.socketDirectory }
         let target = [
@@ -70,11 +70,11 @@ struct Rehearsal: Sendable {
         try await server.run(.upgradeOnly, by: deadline) { () async throws(JobFailure) in
             try await dump(.dumpAll, connectionString["dbname"] ?? "postgres", ["--globals-only"], by: deadline)
             try await workspace.runChecked(
-                programs.path(.psql),
+                binaries.path(.psql),
                 target + [
                     "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=on", "--dbname=template1", "--file=schema.dump",
                 ],
-                with: programs, environment: environment, by: deadline)
+                with: binaries, environment: environment, by: deadline)
             for name in facts.databases {
                 try await dump(.dump, name, ["--schema-only", "--format=custom", "--compress=0"], by: deadline)
                 // initdb has already created these two databases, and a session cannot drop its own database.
@@ -82,9 +82,9 @@ struct Rehearsal: Sendable {
                     (["template1", "postgres"].contains(name) ? ["--clean"] : [])
                     + ["--dbname=\(name == "template1" ? "postgres" : "template1")"]
                 try await workspace.runChecked(
-                    programs.path(.restore),
+                    binaries.path(.restore),
                     target + options + ["--create", "--no-tablespaces", "--exit-on-error", "schema.dump"],
-                    with: programs, environment: environment, by: deadline)
+                    with: binaries, environment: environment, by: deadline)
             }
         }
     }
@@ -104,7 +104,7 @@ struct Rehearsal: Sendable {
         ]
         if program == .dumpAll { arguments.append("--database=\(database)") }
         try await layout.workspace.runChecked(
-            subject.oldPrograms.path(program), arguments + options, with: subject.oldPrograms, environment: environment,
+            context.oldBinaries.path(program), arguments + options, with: context.oldBinaries, environment: environment,
             by: deadline)
     }
 
@@ -122,7 +122,7 @@ struct Rehearsal: Sendable {
         connection["connect_timeout"] = "60"
         try await server.run(access, by: deadline) { () async throws(JobFailure) in
             do throws(SQLError) {
-                let session = try await SQLConnection.open(connection, by: deadline, time: subject.time)
+                let session = try await SQLConnection.open(connection, by: deadline, time: context.time)
                 // The archive library is loaded explicitly, because the isolated server has no archiver.
                 if let library = facts.archiveLibrary {
                     _ = try await session.execute("LOAD \(SQLQuoting.literal(library))", by: deadline)
@@ -140,7 +140,7 @@ struct Rehearsal: Sendable {
         }
         try await layout.rollBack(time: time)
         try await runFileOperation { () throws(FileError) in
-            let (parent, stem) = (layout.data.removingLastComponent(), layout.data.fileName)
+            let (parent, stem) = (layout.dataDirectory.removingLastComponent(), layout.dataDirectory.fileName)
             let suffixes = ["", ".wal", ".bin_dir", ".retired", ".upgrade-report", ".upgrade-data"]
             for name in (try? FileReading.names(in: parent)) ?? []
             where suffixes.contains(where: { name == stem + $0 }) || name.hasPrefix(stem + "-old-") {

@@ -12,7 +12,7 @@ import SystemPackage
 
 struct ReplicaUpgrade: Sendable {
     let configuration: MemberConfiguration
-    let newPrograms: PostgresPrograms
+    let newBinaries: PostgresBinaries
     let newVersion: Int
     let isStrictlySynchronous: Bool
     let logger: Logger
@@ -23,8 +23,8 @@ struct ReplicaUpgrade: Sendable {
 
     /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. This call blocks.
     static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> String? {
-        let own = try ["base", "global"].map { layout.data.appending($0) } + layout.externalDirectories(.wal)
-        var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
+        let own = try ["base", "global"].map { layout.dataDirectory.appending($0) } + layout.externalDirectories(.wal)
+        var needs = [(directory: layout.dataDirectory, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
         for directory in try layout.externalDirectories(.tablespace) {
             let index = needs.firstIndex { FileStamp.areOnSameFileSystem($0.directory, directory) == true }
             let bytes = AuxiliaryFileCopier.size(of: directory)
@@ -44,8 +44,8 @@ struct ReplicaUpgrade: Sendable {
     /// cluster until the swap.
     func discardOldTables() async throws(JobFailure) {
         try await runFileOperation { () throws(FileError) in
-            try FileTree.removeContents(layout.data.appending("base"))
-            try RetiredData.removeTablespaces(of: layout.data, version: oldVersion)
+            try FileTree.removeContents(layout.dataDirectory.appending("base"))
+            try RetiredData.removeTablespaces(of: layout.dataDirectory, version: oldVersion)
         }
     }
 
@@ -56,21 +56,21 @@ struct ReplicaUpgrade: Sendable {
     ) async throws(JobFailure) {
         let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try layout.workspace.create()
-            return layout.staged
+            return layout.stagedDirectory
         }
         try await takeBaseBackup(of: leader, into: staged)
-        let reader = ControlDataReader(dataDirectory: staged, programs: newPrograms, time: time)
+        let reader = ControlDataReader(dataDirectory: staged, binaries: newBinaries, time: time)
         guard (try? await reader.read(by: time.now + .seconds(60)))?.systemIdentifier == identifier else {
             throw JobFailure("the base backup of \(leader) is not of the upgraded cluster")
         }
-        try await configuration.copyFiles(to: staged, for: newPrograms, by: time.now + .seconds(600))
+        try await configuration.copyFiles(to: staged, for: newBinaries, by: time.now + .seconds(600))
         try await runFileOperation { () throws(FileError) in
             // pg_basebackup copied the primary's directory mode, but the member's own files match its previous mode.
-            try FileOwnership.setMode(try FileOwnership.of(layout.data)?.mode ?? 0o700, of: staged)
+            try FileOwnership.setMode(try FileOwnership.of(layout.dataDirectory)?.mode ?? 0o700, of: staged)
             try StagedTablespaces(layout).finish()
             try ConvertedDatabase(
-                identifier: identifier, oldVersion: oldVersion, binDirectory: newPrograms.binDirectory,
-                retired: layout.retiredPath(version: oldVersion), walDirectory: try ExternalWALDirectory(layout).save(),
+                systemIdentifier: identifier, oldVersion: oldVersion, binDirectory: newBinaries.binDirectory,
+                retiredPath: layout.retiredPath(version: oldVersion), walDirectory: try ExternalWALDirectory(layout).save(),
                 disposal: keepsOldData ? nil : .everything
             ).write(in: layout)
         }
@@ -79,7 +79,7 @@ struct ReplicaUpgrade: Sendable {
     private func takeBaseBackup(of leader: ServerAddress, into staged: FilePath) async throws(JobFailure) {
         var server = configuration.server
         (server.version, server.settings.dataDirectory) = (newVersion * 10000, staged)
-        let creation = ReplicaCreation(server, newPrograms, logger: logger, time: time)
+        let creation = ReplicaCreation(server, newBinaries, logger: logger, time: time)
         let connection = ConnectionString(to: leader, as: server.settings.replication)
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
         let sources = await creation.tablespaces(of: leader, [])
@@ -96,7 +96,7 @@ struct ReplicaUpgrade: Sendable {
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }
         try await layout.workspace.runChecked(
-            newPrograms.path(.baseBackup), arguments + mappings, with: newPrograms,
+            newBinaries.path(.baseBackup), arguments + mappings, with: newBinaries,
             environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)
     }
 
@@ -105,10 +105,10 @@ struct ReplicaUpgrade: Sendable {
     /// stopped.
     func preserveUnreplicatedCommits(
         _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline
-    ) async throws(JobFailure) -> LostTail? {
+    ) async throws(JobFailure) -> DivergedWAL? {
         let server = configuration.server
         guard let own = control.newestTimeline else { throw JobFailure("the control file has no timeline") }
-        let rows = await offPool { HistoryFile.read(own, in: server.files.wal)?.history.rows ?? [] }
+        let rows = await offPool { HistoryFile.read(own, in: server.files.walDirectory)?.history.rows ?? [] }
         let upgraded = try await history(of: leader).filter { $0.timeline <= lastTimeline }
         guard let (timeline, position) = UpgradeTimeline.fork(of: own, own: rows, upgraded: upgraded) else {
             return nil
@@ -118,7 +118,7 @@ struct ReplicaUpgrade: Sendable {
             systemIdentifier: control.systemIdentifier,
             minimumEnd: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
         return await DivergedWALPreserver(server: server, logger: logger, time: time)
-            .preserve(fork, names: server.connection(toLeader: leader, as: server.rewindUser))
+            .preserve(fork, catalogServer: server.connection(toLeader: leader, as: server.rewindUser))
     }
 
     private func history(of leader: ServerAddress) async throws(JobFailure) -> [TimelineHistory.Row] {

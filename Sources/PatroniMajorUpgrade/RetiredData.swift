@@ -40,7 +40,7 @@ struct RetiredData: Sendable, Hashable {
     /// Deletes the old data and the record. Fails if a server is running on the old data.
     func dispose(in layout: UpgradeLayout) async throws(JobFailure) {
         let (old, current) = await offPool {
-            (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.data))
+            (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.dataDirectory))
         }
         // The version is checked, because an operator might have put different data at that path.
         if let old, let current, old < current {

@@ -11,7 +11,7 @@ import SystemPackage
 /// empty.
 struct ExternalWALDirectory: Sendable {
     private let layout: UpgradeLayout
-    private var saved: FilePath { layout.workspace.path.appending("old-wal") }
+    private var savedWALDirectory: FilePath { layout.workspace.path.appending("old-wal") }
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
 
@@ -20,7 +20,7 @@ struct ExternalWALDirectory: Sendable {
     /// runs during write downtime.
     func save(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
         guard let directory = try layout.externalDirectories(.wal).first else { return nil }
-        try Self.copy(from: directory, to: saved) { name in
+        try Self.copy(from: directory, to: savedWALDirectory) { name in
             guard let checkpoint, name.utf8.count == 24, let high = UInt64(name.dropFirst(8).prefix(8), radix: 16),
                 let low = UInt64(name.suffix(8), radix: 16)
             else { return true }
@@ -35,11 +35,11 @@ struct ExternalWALDirectory: Sendable {
     /// Moves the old WAL to `retired` and the new WAL to `directory`. It can be repeated after an interruption at any
     /// point.
     func handOver(_ directory: FilePath, retired: FilePath) throws(FileError) {
-        if FileReading.exists(saved), FileReading.exists(retired) {
+        if FileReading.exists(savedWALDirectory), FileReading.exists(retired) {
             try DurableFile.remove(retired.appending("pg_wal"))
-            try DurableFile.move(saved, to: retired.appending("pg_wal"))
+            try DurableFile.move(savedWALDirectory, to: retired.appending("pg_wal"))
         }
-        let new = layout.staged.appending("pg_wal")
+        let new = layout.stagedDirectory.appending("pg_wal")
         if try FileReading.kind(new, followsLinks: false) == .directory {
             let folder = ExternalDirectory(kind: .wal, path: directory)
             for name in try FileReading.names(in: directory) where folder.isClusterFile(name, version: nil) {
@@ -51,17 +51,17 @@ struct ExternalWALDirectory: Sendable {
         if FileReading.linkTarget(new) == nil, symlink(directory.string, new.string) != 0 {
             throw FileError("create the link", new, .last)
         }
-        try DurableFile.syncDirectory(layout.staged)
+        try DurableFile.syncDirectory(layout.stagedDirectory)
     }
 
     private static func copy(
-        from source: FilePath, to target: FilePath, where isWanted: (String) -> Bool
+        from source: FilePath, to target: FilePath, where isDesired: (String) -> Bool
     ) throws(FileError) {
         try FileTree.create(target, mode: try FileOwnership.of(source)?.mode ?? 0o700)
-        for name in try FileReading.names(in: source) where name != "lost+found" && isWanted(name) {
+        for name in try FileReading.names(in: source) where name != "lost+found" && isDesired(name) {
             let (from, to) = (source.appending(name), target.appending(name))
             switch try FileReading.kind(from, followsLinks: false) {
-            case .directory: try copy(from: from, to: to, where: isWanted)
+            case .directory: try copy(from: from, to: to, where: isDesired)
             case .file:
                 try DurableFile.remove(to)
                 if link(from.string, to.string) == 0 { continue }

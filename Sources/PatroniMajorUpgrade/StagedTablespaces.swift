@@ -29,7 +29,7 @@ struct StagedTablespaces: Sendable {
     /// Moves the staged files into place. The link is changed first, so that a rollback finds the files after an
     /// interruption at any point.
     func finish() throws(FileError) {
-        for folder in try ExternalDirectory.all(of: layout.staged) {
+        for folder in try ExternalDirectory.all(of: layout.stagedDirectory) {
             let staging = folder.path
             guard let link = folder.link, staging.fileName == Self.stagingName else { continue }
             let directory = staging.removingLastComponent()
@@ -37,7 +37,7 @@ struct StagedTablespaces: Sendable {
             if symlink(directory.string, link.string) != 0 { throw FileError("create the link", link, .last) }
             try DurableFile.syncDirectory(link.removingLastComponent())
             // The source's directory can also hold the files of its old cluster.
-            let version = DataDirectoryVersion.read(layout.staged)
+            let version = DataDirectoryVersion.read(layout.stagedDirectory)
             for name in try FileReading.names(in: staging) where folder.isClusterFile(name, version: version) {
                 try DurableFile.move(staging.appending(name), to: directory.appending(name))
             }

@@ -23,7 +23,7 @@ struct UpgradeFacts: Sendable {
     /// The names of settings that are set for individual roles or databases. The new version must accept all of them.
     var roleAndDatabaseSettings: Set<String>
     /// The files that the configuration refers to, absolute or relative to the data directory.
-    var files: [String]
+    var referencedFiles: [String]
     /// The databases that accept connections, with `template1` first.
     var databases: [String]
     var closedDatabases: [String]
@@ -36,10 +36,10 @@ struct UpgradeFacts: Sendable {
     var unconsumedLogicalSlots: [String]
     var inactivePhysicalSlots: [String]
     /// The `application_name` of every client that streams physical WAL from this server.
-    var receivers: [String]
+    var physicalReceiverNames: [String]
     var extensions: [Extension] = []
     /// The library version of each collation provider. See ``VersionCapabilities/collations``.
-    var collations: [String: String] = [:]
+    var collationVersions: [String: String] = [:]
     /// The databases that use each collation provider, by default or in an object.
     var collationUsers: [String: [String]] = [:]
 
@@ -54,7 +54,7 @@ struct UpgradeFacts: Sendable {
         ) AS used (provider, locale) WHERE provider = 'i' OR provider = 'c' AND locale !~ '^(C|POSIX)([.]|$)' GROUP BY 1
         """
 
-    var segmentBytes: UInt64 { UInt64(initdbSettings.segmentSize) << 20 }
+    var segmentBytes: UInt64 { UInt64(initdbSettings.segmentSizeMB) << 20 }
 
     /// Conditions that make pg_upgrade fail but that a rehearsal on a schema copy cannot detect.
     var blockers: [String] {
@@ -75,7 +75,7 @@ struct UpgradeFacts: Sendable {
 
     func compare(with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport) {
         let names = Set(extensions.map(\.name)).sorted()
-        let missing = names.filter { capabilities.extensions[$0] == nil }
+        let missing = names.filter { capabilities.extensionVersions[$0] == nil }
         if missing.isEmpty {
             report.addFinding(.ok, "extensions are installed: \(names.joined(separator: ", "))")
         } else {
@@ -122,7 +122,7 @@ struct UpgradeFacts: Sendable {
                     + "or resynchronize after it")
         }
         let outdated = extensions.compactMap { used -> String? in
-            guard let newest = capabilities.extensions[used.name], newest != used.version else { return nil }
+            guard let newest = capabilities.extensionVersions[used.name], newest != used.version else { return nil }
             return "\(used.name) \(used.version) → \(newest) in database \"\(used.database)\""
         }
         if !outdated.isEmpty {
@@ -131,8 +131,8 @@ struct UpgradeFacts: Sendable {
                 "after the upgrade, run ALTER EXTENSION … UPDATE for \(outdated.prefix(20).joined(separator: ", "))\(more)"
             )
         }
-        for (provider, old) in collations.sorted(by: { $0.key < $1.key }) {
-            guard let new = capabilities.collations[provider], new != old, let users = collationUsers[provider] else {
+        for (provider, old) in collationVersions.sorted(by: { $0.key < $1.key }) {
+            guard let new = capabilities.collationVersions[provider], new != old, let users = collationUsers[provider] else {
                 continue
             }
             texts.append(
@@ -161,7 +161,7 @@ extension UpgradeFacts {
             let collations = (try? await connection.query(VersionCapabilities.collationQuery, by: deadline)) ?? []
             await connection.close()
             if var facts = found {
-                for row in collations { facts.collations[row[0] ?? ""] = row[1] }
+                for row in collations { facts.collationVersions[row[0] ?? ""] = row[1] }
                 for name in facts.databases {
                     var other = login
                     other["dbname"] = name
@@ -192,7 +192,7 @@ extension UpgradeFacts {
              nullif(current_setting('archive_library', true), '') AS library
             """, by: deadline
         ).first
-        let defaults = try await connection.queryConfigured(
+        let defaults = try await connection.queryWithConfiguredSettings(
             """
             SELECT name, boot_val FROM pg_settings
              WHERE context <> 'internal' AND source IN ('default', 'override', 'client', 'session')
@@ -205,7 +205,7 @@ extension UpgradeFacts {
             isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
             defaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
             roleAndDatabaseSettings: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
-            files: list(
+            referencedFiles: list(
                 """
                 SELECT sourcefile FROM pg_file_settings
                  UNION SELECT setting FROM pg_settings WHERE name ~ '^(hba|ident|ssl_.*|krb_.*)_?(file|dir)$' AND setting <> ''
@@ -230,7 +230,7 @@ extension UpgradeFacts {
                  ELSE wal_status = 'lost' OR NOT active AND confirmed_flush_lsn < pg_current_wal_flush_lsn() END ORDER BY 1
                 """),
             inactivePhysicalSlots: list("\(slots) 'physical' AND NOT active ORDER BY 1"),
-            receivers: list(
+            physicalReceiverNames: list(
                 """
                 SELECT application_name FROM pg_stat_replication r WHERE NOT EXISTS
                  (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical') ORDER BY 1

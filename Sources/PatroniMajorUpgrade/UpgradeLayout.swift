@@ -11,39 +11,39 @@ import SystemPackage
 /// that leaves the data directory has the same target from each of them.
 struct UpgradeLayout: Sendable, Hashable {
     /// `data_dir` as configured.
-    let configured: FilePath
-    /// The resolved path of `configured`. A symbolic link stays in place while its target is swapped.
-    let data: FilePath
+    let configuredDataDirectory: FilePath
+    /// The resolved path of `configuredDataDirectory`. A symbolic link stays in place while its target is swapped.
+    let dataDirectory: FilePath
 
     /// Resolves symbolic links even if the target is missing, as it is between the two renames. This call blocks.
     init(dataDirectory: FilePath) {
-        configured = dataDirectory
-        var path = configured
+        configuredDataDirectory = dataDirectory
+        var path = configuredDataDirectory
         for _ in 0..<40 {
             guard let target = FileReading.linkTarget(path) else { break }
             path = path.removingLastComponent().pushing(target)
         }
-        data = FileReading.resolvedPath(path)
+        self.dataDirectory = FileReading.resolvedPath(path)
     }
 
-    private init(data: FilePath) { (configured, self.data) = (data, data) }
+    private init(resolved path: FilePath) { (configuredDataDirectory, dataDirectory) = (path, path) }
 
-    func sibling(_ suffix: String) -> FilePath { data.appendingSuffix(suffix) }
+    func sibling(_ suffix: String) -> FilePath { dataDirectory.appendingSuffix(suffix) }
 
     var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
 
     /// The directory of the new cluster until it replaces the data directory. Earlier releases created it inside the
     /// workspace. Reading this property blocks.
-    var staged: FilePath {
+    var stagedDirectory: FilePath {
         let legacy = workspace.path.appending("data")
         return FileReading.exists(legacy) ? legacy : sibling(".upgrade-data")
     }
 
     /// The directory for pg_upgrade's output and scripts.
-    var report: FilePath { sibling(".upgrade-report") }
+    var reportDirectory: FilePath { sibling(".upgrade-report") }
 
     /// The layout for the schema-only copy that a rehearsal upgrades.
-    var rehearsal: UpgradeLayout { UpgradeLayout(data: sibling(".upgrade-rehearsal")) }
+    var rehearsal: UpgradeLayout { UpgradeLayout(resolved: sibling(".upgrade-rehearsal")) }
 
     /// Returns an unused path for the old data directory. This call blocks.
     func retiredPath(version: Int) -> FilePath {
@@ -58,7 +58,7 @@ struct UpgradeLayout: Sendable, Hashable {
     /// Maps a path inside the data directory to the same relative path in `directory`. Other paths are returned
     /// unchanged.
     func relocating(_ path: FilePath, to directory: FilePath) -> FilePath {
-        for prefix in [configured, data] {
+        for prefix in [configuredDataDirectory, dataDirectory] {
             var rest = path
             if rest.removePrefix(prefix) { return directory.pushing(rest) }
         }
@@ -67,7 +67,7 @@ struct UpgradeLayout: Sendable, Hashable {
 
     /// Returns the tablespace or WAL directories that the data directory links to. This call blocks.
     func externalDirectories(_ kind: ExternalDirectory.Kind) throws(FileError) -> [FilePath] {
-        try ExternalDirectory.all(of: data).filter { $0.kind == kind && $0.link != nil }
+        try ExternalDirectory.all(of: dataDirectory).filter { $0.kind == kind && $0.link != nil }
             .map { FileReading.resolvedPath($0.path) }
     }
 }
@@ -78,14 +78,14 @@ extension UpgradeLayout {
     /// Returns the reasons why the data directory cannot be swapped for one of `version`. It makes no lasting changes.
     /// This call blocks.
     func blockers(version: Int) -> [String] {
-        var found = Self.blockers(inShellPath: data) + mountBlockers()
+        var found = Self.blockers(inShellPath: dataDirectory) + mountBlockers()
         do throws(FileError) {
             found += try linkBlockers(version: version)
             if found.isEmpty { try probeRename() }
-            try probeWrite(beside: BinDirectoryOverride.path(configured))
+            try probeWrite(beside: BinDirectoryOverride.path(configuredDataDirectory))
         } catch {
             found.append(
-                "cannot exchange the data directory \"\(data)\": \(error). The directory that contains it must be writable"
+                "cannot exchange the data directory \"\(dataDirectory)\": \(error). The directory that contains it must be writable"
             )
         }
         return found
@@ -101,9 +101,9 @@ extension UpgradeLayout {
     /// cluster.
     private func mountBlockers() -> [String] {
         let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
-        return Self.mountPoints(table).filter { $0.starts(with: data) }.map { point in
-            point == data
-                ? "the data directory \"\(data)\" is a mount point. Move the data into a subdirectory of that file system"
+        return Self.mountPoints(table).filter { $0.starts(with: dataDirectory) }.map { point in
+            point == dataDirectory
+                ? "the data directory \"\(dataDirectory)\" is a mount point. Move the data into a subdirectory of that file system"
                 : "\"\(point)\" is a mount point inside the data directory. Mount it elsewhere and use a symbolic link"
         }
     }
@@ -127,11 +127,11 @@ extension UpgradeLayout {
 
     private func linkBlockers(version: Int) throws(FileError) -> [String] {
         var found = AuxiliaryFileCopier.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
-            .map { data.appending($0) }.filter { FileReading.linkTarget($0) != nil }
+            .map { dataDirectory.appending($0) }.filter { FileReading.linkTarget($0) != nil }
             .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
         let tablespaces = try externalDirectories(.tablespace)
         for directory in try tablespaces + externalDirectories(.wal) {
-            if directory.starts(with: data) {
+            if directory.starts(with: dataDirectory) {
                 found.append(
                     "the tablespace or WAL directory \"\(directory)\" is inside the data directory. Move it out")
             } else if !SystemInfo.isWritable(directory) {
@@ -151,10 +151,10 @@ extension UpgradeLayout {
     private func probeRename() throws(FileError) {
         let target = sibling(".upgrade-probe")
         try FileTree.create(target.appending("occupied"))
-        let failure = rename(data.string, target.string) == 0 ? nil : FileError("rename", data, .last)
-        guard let failure else { return try DurableFile.move(target, to: data) }
+        let failure = rename(dataDirectory.string, target.string) == 0 ? nil : FileError("rename", dataDirectory, .last)
+        guard let failure else { return try DurableFile.move(target, to: dataDirectory) }
         try DurableFile.remove(target.appending("link"))
-        let isLinked = link(data.appending("PG_VERSION").string, target.appending("link").string) == 0
+        let isLinked = link(dataDirectory.appending("PG_VERSION").string, target.appending("link").string) == 0
         let linkFailure = isLinked ? nil : FileError("create a hard link in", target, .last)
         try FileTree.remove(target)
         if ![ENOTEMPTY, EEXIST].contains(where: { failure.cause == .system(.init($0)) }) { throw failure }

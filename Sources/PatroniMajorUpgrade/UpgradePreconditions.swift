@@ -15,25 +15,25 @@ extension UpgradeContext {
         let layout = configuration.layout
         let obstacles =
             await offPool { layout.blockers(version: newVersion) } + facts.blockers
-            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
+            + [oldBinaries, newBinaries].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
         for text in obstacles { report.addFinding(.obstacle, text) }
-        let upgrade = newPrograms.path(.upgrade)
+        let upgrade = newBinaries.path(.upgrade)
         if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
             report.addFinding(.obstacle, "\"\(upgrade)\" is not installed")
         }
-        for name in try await newPrograms.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
+        for name in try await newBinaries.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
             report.addFinding(
                 .obstacle,
                 "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
         }
-        let free = try await runFileOperation { () throws(FileError) in try FileSystemSpace.at(layout.data).available }
+        let free = try await runFileOperation { () throws(FileError) in try FileSystemSpace.at(layout.dataDirectory).available }
         if free < Self.requiredSpace {
             report.addFinding(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
         } else {
             report.addFinding(.ok, "\(free >> 20) MB are free")
         }
         if !facts.isPrimary { try await checkReplica(&report) }
-        if let warning = await registrationWarning() { report.addFinding(.notice, warning) }
+        if let warning = await debianRegistrationWarning() { report.addFinding(.notice, warning) }
     }
 
     private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
@@ -55,8 +55,8 @@ extension UpgradeContext {
 
     /// Returns a warning if the cluster is registered with Debian's packages, which delete its data directory when they
     /// are purged.
-    func registrationWarning() async -> String? {
-        await DebianCluster.owning(configuration.layout.data).first.map { cluster in
+    func debianRegistrationWarning() async -> String? {
+        await DebianCluster.owning(configuration.layout.dataDirectory).first.map { cluster in
             "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "
                 + "directory is registered in \"\(cluster.configurationDirectory)\". "
                 + "Follow \"Removing the old version\" in major-upgrade.md"

@@ -16,15 +16,15 @@ struct UpgradeTimeline: Sendable {
 
     /// Chooses the first timeline ID that is not in the DCS, `pg_wal` or the archive.
     init(
-        after recorded: Timeline?, _ configuration: MemberConfiguration, programs: PostgresPrograms, by deadline: Moment
+        after recorded: Timeline?, _ configuration: MemberConfiguration, binaries: PostgresBinaries, by deadline: Moment
     ) async throws(JobFailure) {
-        let data = configuration.layout.data
+        let data = configuration.layout.dataDirectory
         let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal")) }
         var number = (local + [recorded ?? Timeline(1)]).reduce(Timeline(1), max).next
         if let command = ServerParameters.recoveryConfiguration(configuration.server)["restore_command"],
             !command.isEmpty
         {
-            while await Self.isArchived(number, command, in: data, programs, by: deadline) { number = number.next }
+            while await Self.isArchived(number, command, in: data, binaries, by: deadline) { number = number.next }
         }
         self.number = number
     }
@@ -32,11 +32,11 @@ struct UpgradeTimeline: Sendable {
     /// Returns whether the archive has the timeline's history file. Like PostgreSQL before a promotion, it treats any
     /// failure as a missing file.
     private static func isArchived(
-        _ timeline: Timeline, _ command: String, in data: FilePath, _ programs: PostgresPrograms, by deadline: Moment
+        _ timeline: Timeline, _ command: String, in data: FilePath, _ binaries: PostgresBinaries, by deadline: Moment
     ) async -> Bool {
         let copy = "pg_wal/upgrade-history.tmp"
         let line = ArchiveCommand.expand(command, path: copy, file: timeline.rawValue.walFileNameComponent + ".history")
-        let result = try? await programs.run(
+        let result = try? await binaries.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
             by: min(deadline, SystemTime().now + .seconds(120)))
         return await offPool {

@@ -46,13 +46,13 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     /// Runs one of PostgreSQL's tools with the workspace as its working directory.
     func run(
-        _ executable: String, _ arguments: [String], with programs: PostgresPrograms,
+        _ executable: String, _ arguments: [String], with binaries: PostgresBinaries,
         environment: [String: String] = [:], input: String? = nil, by deadline: Moment
     ) async throws(JobFailure) -> ProgramResult {
         // `NOTIFY_SOCKET` is cleared, so that a server cannot report its state to systemd on behalf of the agent.
         let fixed = [Self.markerVariable: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
         do throws(ProgramError) {
-            return try await programs.run(
+            return try await binaries.run(
                 "/bin/sh", ["-c", "cd \"$0\" && exec \"$@\"", path.string, executable] + arguments,
                 environment: environment.merging(fixed) { $1 }, input: input, output: .captured(limit: 1 << 20),
                 by: deadline)
@@ -65,10 +65,10 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     /// Runs a tool in the workspace, and throws unless it succeeds.
     func runChecked(
-        _ executable: String, _ arguments: [String], with programs: PostgresPrograms,
+        _ executable: String, _ arguments: [String], with binaries: PostgresBinaries,
         environment: [String: String] = [:], by deadline: Moment
     ) async throws(JobFailure) {
-        let result = try await run(executable, arguments, with: programs, environment: environment, by: deadline)
+        let result = try await run(executable, arguments, with: binaries, environment: environment, by: deadline)
         if result.isSuccess { return }
         let reason = PgUpgrade.errorLines(result.errorOutput).first ?? result.errorSummary
         throw JobFailure("\(executable) failed: \(reason)")

@@ -6,10 +6,10 @@ struct VersionCapabilities: Sendable, Hashable {
     /// The default value of each setting.
     var defaults: [String: String] = [:]
     /// The default version of each available extension.
-    var extensions: [String: String] = [:]
+    var extensionVersions: [String: String] = [:]
 
     /// The library version of each collation provider.
-    var collations: [String: String] = [:]
+    var collationVersions: [String: String] = [:]
 
     static let collationQuery =
         "SELECT CASE collprovider WHEN 'i' THEN 'ICU' ELSE 'libc' END AS provider, "
@@ -31,8 +31,8 @@ struct VersionCapabilities: Sendable, Hashable {
             let value = line[begin.upperBound..<end.lowerBound]
             guard let equals = value.firstIndex(of: "=") else { continue }
             let text = String(value[value.index(after: equals)...])
-            if value.hasPrefix("extension ") { extensions[String(value[..<equals].dropFirst(10))] = text }
-            if value.hasPrefix("collation ") { collations[String(value[..<equals].dropFirst(10))] = text }
+            if value.hasPrefix("extension ") { extensionVersions[String(value[..<equals].dropFirst(10))] = text }
+            if value.hasPrefix("collation ") { collationVersions[String(value[..<equals].dropFirst(10))] = text }
             if value.hasPrefix("setting ") { defaults[String(value[..<equals].dropFirst(8))] = text }
         }
     }

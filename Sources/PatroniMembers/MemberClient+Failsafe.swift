@@ -18,8 +18,8 @@ extension MemberClient {
             member.apiURL = address
             return member
         }
-        let answers = await members.queryAll { await self.requestConsent(from: $0, notice, by: deadline) }
-        return answers.map { FailsafeReply(name: $0.key, response: $0.value) }.sorted { $0.name < $1.name }
+        let responses = await members.queryAll { await self.requestConsent(from: $0, notice, by: deadline) }
+        return responses.map { FailsafeReply(name: $0.key, response: $0.value) }.sorted { $0.name < $1.name }
     }
 
     private func requestConsent(
@@ -31,11 +31,11 @@ extension MemberClient {
             // least one second.
             let attempt = min(deadline, time.now + max((deadline - time.now) / 2, .seconds(1)))
             do throws(HTTPFailure) {
-                let answer = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)
-                if answer.status == 200, let mismatch = await mismatch(in: answer, from: member, by: attempt) {
+                let response = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)
+                if response.status == 200, let mismatch = await identityMismatch(in: response, from: member, by: attempt) {
                     throw Self.misdirected(mismatch)
                 }
-                return FailsafeReply.Response(answer)
+                return FailsafeReply.Response(response)
             } catch { why = "\(error)" }
             await time.sleep(until: min(deadline, time.now + .milliseconds(200)))
         }
@@ -46,13 +46,13 @@ extension MemberClient {
 extension FailsafeReply.Response {
     /// Only `Accepted` counts as consent (HA-213). The `lsn` header is the member's LSN, and `ttl` is how long its
     /// promise is valid (API-180).
-    init(_ answer: HTTPClientResponse) {
-        guard answer.status == 200, answer.text == "Accepted" else {
-            let text = answer.text.prefix(100).split(separator: "\n").first ?? ""
-            self = .refused(answer.status == 500 ? "\(text)" : "status \(answer.status) \(text)")
+    init(_ response: HTTPClientResponse) {
+        guard response.status == 200, response.text == "Accepted" else {
+            let text = response.text.prefix(100).split(separator: "\n").first ?? ""
+            self = .refused(response.status == 500 ? "\(text)" : "status \(response.status) \(text)")
             return
         }
-        let position = answer.header("lsn").flatMap { Int64($0) }.flatMap(LSN.init(number:))
-        self = .accepted(position, for: answer.header("ttl").flatMap { Int64($0) }.map { .seconds($0) })
+        let position = response.header("lsn").flatMap { Int64($0) }.flatMap(LSN.init(number:))
+        self = .accepted(position, for: response.header("ttl").flatMap { Int64($0) }.map { .seconds($0) })
     }
 }

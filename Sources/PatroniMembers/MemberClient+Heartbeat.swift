@@ -12,17 +12,17 @@ extension MemberClient {
     ) async -> HeartbeatResponse? {
         var body: JSONObject = ["name": .string(leader.text)]
         body["sync_version"] = version.map { .string($0.text) }
-        guard let answer = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else { return nil }
-        if answer.status == 409 { return answer.text == HeartbeatResponse.sealedText ? .sealed : .refused }
-        guard answer.status == 200 else {
-            return .failed("HTTP \(answer.status) \(answer.text.prefix(160).prefix { !$0.isNewline })")
+        guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else { return nil }
+        if response.status == 409 { return response.text == HeartbeatResponse.sealedText ? .sealed : .refused }
+        guard response.status == 200 else {
+            return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
         }
         // A version that publishes its instance also confirms the recipient, so this response comes from another
         // server.
-        if member.instance != nil, answer.header(PeerIdentity.header) == nil {
+        if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
             return .failed("the server at this address has not confirmed its identity")
         }
-        guard let text = answer.header(HeartbeatResponse.promiseHeader), let promise = Int64(text) else { return nil }
+        guard let text = response.header(HeartbeatResponse.promiseHeader), let promise = Int64(text) else { return nil }
         return .promised(.milliseconds(promise))
     }
 
@@ -32,7 +32,7 @@ extension MemberClient {
     }
 
     package func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
-        let pages = await members.queryAll { await self.page("heartbeat", of: $0, by: deadline) }
+        let pages = await members.queryAll { await self.fetchJSON("heartbeat", from: $0, by: deadline) }
         return pages.filter { $0.value?["hears"]?.string == leader.text }.keys.sorted()
     }
 }

@@ -48,15 +48,15 @@ package final class MemberClient: PeerClient {
                 group.addTask { (index, await self.answer(of: member, by: deadline)) }
             }
             var found = members.map { PeerStatus(name: $0.name, response: nil) }
-            for await (index, answer) in group { found[index].response = answer }
+            for await (index, response) in group { found[index].response = response }
             return found
         }
     }
 
     private func answer(of member: Member, by deadline: Moment) async -> PeerResponse? {
         guard let url = member.apiURL,
-            let answer = await statusResponse(of: member.name, at: url, by: deadline),
-            let page = answer.json,
+            let response = await statusResponse(of: member.name, at: url, by: deadline),
+            let page = response.json,
             // A member that reports no LSN cannot be evaluated, so it is treated as unreachable, as in Patroni.
             page["xlog"]?.object != nil || page["wal"]?.object != nil
         else { return nil }
@@ -76,21 +76,21 @@ package final class MemberClient: PeerClient {
     private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
         -> HTTPClientResponse
     {
-        let answer = try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
-        if let mismatch = mismatch(in: answer, expecting: name) { throw Self.misdirected(mismatch) }
-        return answer
+        let response = try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
+        if let mismatch = identityMismatch(in: response, expecting: name) { throw Self.misdirected(mismatch) }
+        return response
     }
 
-    private func mismatch(in answer: HTTPClientResponse, expecting name: MemberName) -> String? {
-        answer.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
+    private func identityMismatch(in response: HTTPClientResponse, expecting name: MemberName) -> String? {
+        response.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
     /// Returns why the response cannot be attributed to `member`, or nil if it can. Only a response from Patroni or an
     /// older version requires another request.
-    func mismatch(in answer: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
-        guard sender() != nil, answer.header(PeerIdentity.header) == nil else { return nil }
+    func identityMismatch(in response: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
+        guard sender() != nil, response.header(PeerIdentity.recipientHeader) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
-        return page.flatMap { mismatch(in: $0, expecting: member.name) }
+        return page.flatMap { identityMismatch(in: $0, expecting: member.name) }
     }
 
     static func misdirected(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
@@ -115,7 +115,7 @@ package final class MemberClient: PeerClient {
         if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
         request.body = body.map { Array($0.text(.spaced).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
-        if let sender { request.headers.append((PeerIdentity.header, sender.peer(named: member.name).headerValue)) }
+        if let sender { request.headers.append((PeerIdentity.recipientHeader, sender.peer(named: member.name).headerValue)) }
         return try await transport.send(request, by: deadline)
     }
 
@@ -129,7 +129,7 @@ package final class MemberClient: PeerClient {
         return try await transport.stream(request(.get, url.url(path: endpoint)), headBy: deadline)
     }
 
-    package func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? {
+    package func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? {
         try? await send(.get, to: member, path, by: deadline).json
     }
 
@@ -137,17 +137,17 @@ package final class MemberClient: PeerClient {
     /// (DCS-058).
     package func isAlive(_ member: Member, by deadline: Moment) async -> Bool {
         let deadline = min(deadline, time.now + .seconds(3))
-        guard let answer = try? await send(.get, to: member, "liveness", by: deadline), answer.status != 421 else {
+        guard let response = try? await send(.get, to: member, "liveness", by: deadline), response.status != 421 else {
             return false
         }
-        return await mismatch(in: answer, from: member, by: deadline) == nil
+        return await identityMismatch(in: response, from: member, by: deadline) == nil
     }
 
     /// Sends a notification to the coordinator's `POST /citus`.
-    package func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
-        let answer = try? await send(
+    package func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool {
+        let response = try? await send(
             .post, to: coordinator, as: sender()?.inAnyGroup, "citus", body: notice.json, by: deadline)
-        return answer?.status == 200
+        return response?.status == 200
     }
 
     package func shutdown() async { await transport.shutdown() }
@@ -156,7 +156,7 @@ package final class MemberClient: PeerClient {
         var request = HTTPRequest(method, url)
         // The allowance covers one lost DNS packet, which costs the resolver 5 s. Heartbeats and failsafe requests keep
         // their deadlines.
-        if method == .get { request.lookupAllowance = .seconds(6) }
+        if method == .get { request.maximumDNSDelay = .seconds(6) }
         // This user agent makes a member return a fresh status instead of a cached one, because LSNs are compared
         // before a promotion.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))

@@ -25,7 +25,7 @@ final class BlockingThreadPool: Sendable {
     /// Creates a pool whose threads exit after being idle for the given time.
     init(timeout: DispatchTimeInterval) { self.timeout = timeout }
 
-    var count: Int { state.withLock { $0.count } }
+    var threadCount: Int { state.withLock { $0.count } }
 
     func run(_ body: @escaping @Sendable () -> Void) {
         let assignment = state.withLock { state -> WorkerAssignment in

@@ -11,7 +11,7 @@ final class DescriptorMonitor: Sendable {
     private struct Entry {
         /// The descriptor, which is retained so that it stays open while it is monitored.
         var descriptor: Descriptor
-        var ready: @Sendable () -> Void
+        var onReadable: @Sendable () -> Void
     }
 
     private let pollDescriptor: Int32
@@ -30,7 +30,7 @@ final class DescriptorMonitor: Sendable {
     func whenReadable(_ descriptor: Descriptor, _ ready: @escaping @Sendable () -> Void) -> UInt64 {
         state.withLock { state in
             state.last += 1
-            state.entries[state.last] = Entry(descriptor: descriptor, ready: ready)
+            state.entries[state.last] = Entry(descriptor: descriptor, onReadable: ready)
             _ = cplatform_watch_add(pollDescriptor, descriptor.fd, state.last)
             return state.last
         }
@@ -47,6 +47,6 @@ final class DescriptorMonitor: Sendable {
     }
 
     private func run() {
-        while true { take(cplatform_watch_next(pollDescriptor))?.ready() }
+        while true { take(cplatform_watch_next(pollDescriptor))?.onReadable() }
     }
 }

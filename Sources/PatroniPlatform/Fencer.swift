@@ -16,7 +16,7 @@ package final class Fencer: Sendable {
     }
 
     package let pid: Int32
-    private let page: FencerSharedMemory
+    private let sharedMemory: FencerSharedMemory
     private let process: ProcessHandle
 
     /// Starts a fencer. `directory` is the working directory of PostgreSQL's processes, without symbolic links.
@@ -32,7 +32,7 @@ package final class Fencer: Sendable {
         // The postmaster is set before the deadline, which might already have passed.
         if let server {
             fencer.setPostmaster(server)
-        } else if let known = earlier.compactMap(\.page.server).first {
+        } else if let known = earlier.compactMap(\.page.postmaster).first {
             fencer.setPostmaster(known)
         }
         if let inherited = earlier.compactMap(\.page.pendingDeadline).min() { fencer.setDeadline(inherited) }
@@ -46,7 +46,7 @@ package final class Fencer: Sendable {
         let line = "patroni: fencer: the lease is over and the agent has not stopped PostgreSQL: ended it\n"
         let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }
-        self.page = FencerSharedMemory(page)
+        self.sharedMemory = FencerSharedMemory(page)
         self.pid = pid
         guard let process = ProcessHandle(pid: pid, isOurChild: true) else { throw .noSuchProcess }
         self.process = process
@@ -56,8 +56,8 @@ package final class Fencer: Sendable {
 
     /// Sets the time at which the fencer kills PostgreSQL. Nil removes the deadline.
     package func setDeadline(_ deadline: Moment?) {
-        let before = page.deadline
-        page.setDeadline(deadline)
+        let before = sharedMemory.deadline
+        sharedMemory.setDeadline(deadline)
         // The fencer is woken for every new deadline. It would find a later deadline when the earlier one passes, but
         // after it has enforced a deadline it sleeps indefinitely and would miss the next lease.
         if deadline != nil, deadline != before { _ = try? process.send(cfencer_wake_signal()) }
@@ -66,8 +66,8 @@ package final class Fencer: Sendable {
     /// Sets the time from which the agent suspends PostgreSQL. If the fencer sleeps through that time because the whole
     /// host was suspended, it kills PostgreSQL when it wakes up.
     package func expectSuspension(from moment: Moment?) {
-        let before = page.suspensionTime
-        page.expectSuspension(from: moment)
+        let before = sharedMemory.suspensionTime
+        sharedMemory.expectSuspension(from: moment)
         // The fencer wakes at the previously set time and then reads a later one, so it needs a signal only for an
         // earlier one or if no wake-up is pending.
         if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
@@ -79,18 +79,18 @@ package final class Fencer: Sendable {
     /// directories. Until then, the fencer searches for processes named `postgres` in the directory.
     package func setPostmaster(_ postmaster: ProcessHandle) {
         // If /proc hides the start time, 0 matches no process and ``seesServer`` is false.
-        setPostmaster(FencerSharedMemory.Server(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
+        setPostmaster(FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
     }
 
-    func setPostmaster(_ server: FencerSharedMemory.Server) {
-        if server == page.server { return }
-        page.setServer(server)
+    func setPostmaster(_ server: FencerSharedMemory.PostmasterIdentity) {
+        if server == sharedMemory.postmaster { return }
+        sharedMemory.setPostmaster(server)
         _ = try? process.send(cfencer_wake_signal())
     }
 
     /// Whether the fencer has found the postmaster and is permitted to kill it. It is nil if none is set or the fencer
     /// has not checked yet.
-    package var seesServer: Bool? { page.server == nil ? nil : page.seesServer }
+    package var canKillPostmaster: Bool? { sharedMemory.postmaster == nil ? nil : sharedMemory.canKillPostmaster }
 
     /// Returns the reason why a fencer of this user could not kill the postmaster, or nil if it could. A running fencer
     /// confirms that through ``seesServer``. This call blocks.
@@ -101,16 +101,16 @@ package final class Fencer: Sendable {
         return kill(postmaster.pid, 0) == 0 ? nil : "this user may not end PostgreSQL (pid \(postmaster.pid))"
     }
 
-    package var deadline: Moment? { page.deadline }
+    package var deadline: Moment? { sharedMemory.deadline }
     /// The most recent kill by the fencer. ``clearLastKill()`` removes it, so that the next agent does not report it
     /// again.
-    package var lastKill: KillRecord? { page.lastKill }
-    package func clearLastKill() { page.clearLastKill() }
+    package var lastKill: KillRecord? { sharedMemory.lastKill }
+    package func clearLastKill() { sharedMemory.clearLastKill() }
     package var hasExited: Bool { process.hasExited }
 
     /// Clears the deadline and kills the fencer.
     package func terminate() {
-        page.setDeadline(nil)
+        sharedMemory.setDeadline(nil)
         _ = try? process.send(SIGKILL)
     }
 
@@ -148,22 +148,22 @@ final class FencerSharedMemory: Sendable {
         return deadline
     }
 
-    struct Server: Equatable {
+    struct PostmasterIdentity: Equatable {
         var pid: Int32
         var startTicks: UInt64
     }
 
-    var server: Server? {
+    var postmaster: PostmasterIdentity? {
         var ticks: UInt64 = 0
         let pid = cfencer_server(page, &ticks)
-        return pid == 0 ? nil : Server(pid: pid, startTicks: ticks)
+        return pid == 0 ? nil : PostmasterIdentity(pid: pid, startTicks: ticks)
     }
 
-    func setServer(_ server: Server) { cfencer_set_server(page, server.pid, server.startTicks) }
+    func setPostmaster(_ server: PostmasterIdentity) { cfencer_set_server(page, server.pid, server.startTicks) }
 
-    var seesServer: Bool? {
-        let answer = cfencer_can_signal_server(page)
-        return answer < 0 ? nil : answer == 1
+    var canKillPostmaster: Bool? {
+        let response = cfencer_can_signal_server(page)
+        return response < 0 ? nil : response == 1
     }
 
     func setDeadline(_ deadline: Moment?) { cfencer_set_deadline(page, deadline?.nanoseconds ?? .max) }

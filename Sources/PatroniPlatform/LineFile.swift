@@ -33,14 +33,14 @@ package final class RotatingLineFile: Sendable {
     private let state: Mutex<State>
     /// The open file, which only one thread uses at a time.
     private let file = Mutex(OpenLineFile())
-    private let limit: Int
+    private let maximumQueuedLines: Int
     /// The error handler. It is called on the writer thread, once per series of consecutive failures.
     private let onError: @Sendable (String) -> Void
 
     /// Creates a file that queues at most `limit` lines. If the destination is nil, lines are dropped.
-    package init(_ place: Destination?, limit: Int = 256, onError: @escaping @Sendable (String) -> Void) {
+    package init(_ place: Destination?, maximumQueuedLines: Int = 256, onError: @escaping @Sendable (String) -> Void) {
         state = Mutex(State(destination: place))
-        self.limit = limit
+        self.maximumQueuedLines = maximumQueuedLines
         self.onError = onError
     }
 
@@ -51,7 +51,7 @@ package final class RotatingLineFile: Sendable {
     package func write(_ line: @escaping Line) {
         let needsThread = state.withLock { state in
             guard state.destination != nil else { return false }
-            guard state.lines.count < limit else {
+            guard state.lines.count < maximumQueuedLines else {
                 state.droppedCount += 1
                 return false
             }
@@ -111,13 +111,13 @@ private final class OpenLineFile {
     private var descriptor: Int32 = -1
     private var size = 0
     /// Whether the file ends in the middle of a line because of a crash or a full disk.
-    private var isTorn = false
+    private var endsWithPartialLine = false
 
     func append(_ line: String, _ place: RotatingLineFile.Destination) throws(FileError) {
-        if place.path != self.destination?.path || !isCurrent { close() }
+        if place.path != self.destination?.path || !isOpenFileStillAtPath { close() }
         self.destination = place
         if descriptor < 0 { try open(place.path) }
-        let bytes = Array(((isTorn ? "\n" : "") + line + "\n").utf8)
+        let bytes = Array(((endsWithPartialLine ? "\n" : "") + line + "\n").utf8)
         if size > 0, size + bytes.count > place.size {
             try rotate(place.path)
         }
@@ -130,7 +130,7 @@ private final class OpenLineFile {
     }
 
     /// Whether the path still refers to the open file, which is false after a rename or removal.
-    private var isCurrent: Bool {
+    private var isOpenFileStillAtPath: Bool {
         var (open, named) = (stat(), stat())
         guard descriptor >= 0, let path = destination?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
         else {
@@ -150,7 +150,7 @@ private final class OpenLineFile {
         descriptor = opened
         size = Int(info.st_size)
         var last: UInt8 = 0
-        isTorn = size > 0 && pread(descriptor, &last, 1, off_t(size - 1)) == 1 && last != UInt8(ascii: "\n")
+        endsWithPartialLine = size > 0 && pread(descriptor, &last, 1, off_t(size - 1)) == 1 && last != UInt8(ascii: "\n")
     }
 
     /// Renames the file with the suffix `.1`, replacing the previous rotated file, and opens a new one.
@@ -170,12 +170,12 @@ private final class OpenLineFile {
             guard count > 0 else {
                 let error = FileError("write", path, .last)
                 size += written
-                isTorn = isTorn || written > 0
+                endsWithPartialLine = endsWithPartialLine || written > 0
                 throw error
             }
             written += count
         }
         size += written
-        isTorn = false
+        endsWithPartialLine = false
     }
 }

@@ -135,6 +135,6 @@ struct PatroniLogHandler: LogHandler {
         log.write(
             LogRecord(
                 time: SystemTime().wallTime, level: event.level, logger: label, file: event.file, line: event.line,
-                function: event.function, thread: UInt(pthread_self()), message: Redaction.text(text)))
+                function: event.function, thread: UInt(pthread_self()), message: Redaction.redactText(text)))
     }
 }

@@ -20,13 +20,13 @@ struct LogTarget: Sendable, Equatable {
 
 /// The log lines that are delayed or dropped because the disk or the reader is slow.
 package struct LogBacklog: Sendable, Hashable {
-    package var waiting = 0
+    package var queuedLineCount = 0
     /// The number of lines dropped since the last successful write.
-    package var lost = 0
+    package var droppedLineCount = 0
 
-    package init(waiting: Int = 0, lost: Int = 0) {
-        self.waiting = waiting
-        self.lost = lost
+    package init(queuedLineCount: Int = 0, droppedLineCount: Int = 0) {
+        self.queuedLineCount = queuedLineCount
+        self.droppedLineCount = droppedLineCount
     }
 }
 
@@ -56,7 +56,7 @@ final class LogWriter: Sendable {
         }
     }
 
-    var backlog: LogBacklog { state.withLock { LogBacklog(waiting: $0.lines.count, lost: $0.lost) } }
+    var backlog: LogBacklog { state.withLock { LogBacklog(queuedLineCount: $0.lines.count, droppedLineCount: $0.lost) } }
 
     /// Queues a line, or counts it as lost if the queue is full (CFG-059).
     func write(_ line: String) {

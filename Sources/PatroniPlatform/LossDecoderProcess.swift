@@ -16,7 +16,7 @@ package final class LossDecoderProcess: Sendable {
     private let output: Pipe.End
 
     /// Starts a decoder and returns its output. The output is read on demand, so a slow reader blocks the decoder.
-    package static func stream(_ tail: LostTail) -> AsyncStream<[UInt8]> {
+    package static func stream(_ tail: DivergedWAL) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
             guard let directory = tail.directory else { throw Failure(reason: "the WAL was not kept") }
             let decoder = try LossDecoderProcess(FilePath(directory))

@@ -42,7 +42,7 @@ package final class JobToken: Sendable {
 
     /// Returns the reason why the job must not continue, or nil if it may. If `asPrimary` is true, an expired lease is
     /// also a reason.
-    package func refusal(at now: Moment, asPrimary: Bool = false) -> String? {
+    package func reasonToAbort(at now: Moment, asPrimary: Bool = false) -> String? {
         if isCancelled { return "called off" }
         return asPrimary && isLeaseExpired(at: now) ? "the leader key was lost" : nil
     }

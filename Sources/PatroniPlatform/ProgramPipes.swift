@@ -7,7 +7,7 @@ final class ProgramPipes: Sendable {
     private let input: (ours: Pipe.End, theirs: Pipe.End, text: [UInt8])?
     private let output: Pipe?
     private let errors: Pipe?
-    private let limit: Int
+    private let maximumCapturedBytes: Int
     private let isRelayed: Bool
     private let stop: WakeUp
 
@@ -22,10 +22,10 @@ final class ProgramPipes: Sendable {
             self.input = nil
         }
         switch output {
-        case .captured(let limit): (self.limit, isRelayed) = (limit, false)
-        case .relayed(let limit): (self.limit, isRelayed) = (limit, true)
+        case .captured(let limit): (self.maximumCapturedBytes, isRelayed) = (limit, false)
+        case .relayed(let limit): (self.maximumCapturedBytes, isRelayed) = (limit, true)
         case .inherited:
-            (self.output, errors, limit, isRelayed) = (nil, nil, 0, false)
+            (self.output, errors, maximumCapturedBytes, isRelayed) = (nil, nil, 0, false)
             return
         }
         guard let output = Pipe(), let errors = Pipe() else { return nil }
@@ -76,7 +76,7 @@ final class ProgramPipes: Sendable {
                 if index == 2 {
                     if !write(&rest, to: waits[2].fd) { open[2] = nil }
                 } else if let bytes = read(from: waits[index].fd, &buffer) {
-                    kept[index] += bytes.prefix(limit - kept[index].count)
+                    kept[index] += bytes.prefix(maximumCapturedBytes - kept[index].count)
                     if isRelayed { relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
                 } else {
                     open[index] = nil

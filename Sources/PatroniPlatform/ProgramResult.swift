@@ -31,7 +31,7 @@ package struct ProgramResult: Sendable, Hashable {
     /// line.
     package var errorSummary: String {
         let lines = errorOutput.split(whereSeparator: \.isNewline).map {
-            Redaction.text(String($0.drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)))
+            Redaction.redactText(String($0.drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)))
         }
         let marked = lines.last { line in ["error:", "fatal:", "FATAL:", "PANIC:"].contains { line.contains($0) } }
         // Hint lines such as "Try … --help" do not describe the error.

@@ -19,7 +19,7 @@ package protocol APIBackend: Sendable {
     func explain(_ setting: String) async -> SettingExplanation?
 
     /// Returns the WAL tails that this member has discarded, newest first.
-    func losses() async -> [LostTail]
+    func divergedWALRecords() async -> [DivergedWAL]
     /// Returns the discarded WAL tails with their decoded transactions.
     func lostChanges() async -> [LostChanges]
 
@@ -40,7 +40,7 @@ package protocol APIBackend: Sendable {
     /// Queries the status of the members directly, within two seconds.
     func peerStatus(of members: [Member]) async -> [PeerStatus]
     /// Fetches a JSON endpoint, such as `why`, from another member's REST API. Returns nil if there is no response.
-    func page(_ path: String, of member: Member) async -> JSON?
+    func fetchJSON(_ path: String, from member: Member) async -> JSON?
 
     // MARK: PostgreSQL
 
@@ -58,7 +58,7 @@ package protocol APIBackend: Sendable {
     func checkUpgrade(_ request: UpgradeRequest) async -> UpgradeReport
 
     /// Handles a notification from a Citus worker's primary. This member is the coordinator.
-    func handle(_ notice: CitusNotice) async
+    func handle(_ notice: CitusWorkerNotification) async
 
     /// Simulates a primary failure for a drill, until another member is the leader. Returns nil on success, or
     /// otherwise the reason for refusing.

@@ -11,7 +11,7 @@ import SystemPackage
 package protocol AgentHost: Sendable {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration
     /// Saves the dynamic configuration next to the data. Returns an error message if that fails.
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String?
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String?
     /// Saves a standby's seal next to the data. Returns an error message if that fails.
     func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
@@ -39,6 +39,6 @@ package enum ServicePhase: Sendable {
 /// Receives an agent's decisions and lease changes as they happen, for flight records and the simulator's invariant
 /// checks.
 package protocol AgentObserver: Sendable {
-    func didDecide(_ verdict: Verdict, in cycle: Cycle)
+    func didDecide(_ verdict: RuleVerdict, in cycle: DecisionCycle)
     func didUpdateLease(to lease: Lease)
 }

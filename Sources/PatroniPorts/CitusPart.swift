@@ -25,7 +25,7 @@ package protocol CitusNodeTable: Sendable {
     func reconcile(_ desired: [CitusTopology], seen: Moment) async
     /// Handles a notification from a worker's primary, given the current topology of its group. If that primary is
     /// about to stop, it returns once client statements are paused.
-    func handle(_ notice: CitusNotice, _ desired: CitusTopology) async
+    func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async
     /// Discards all state, because this member is no longer a primary.
     func reset() async
 }

@@ -10,7 +10,7 @@ import PatroniSupport
 /// ``StoreFailure``, and never as a rejection. Waiting does not block a thread.
 package protocol DCSClient: Sendable {
     /// The name of the backend's section in the configuration, such as `etcd3` or `embedded`.
-    var kind: String { get }
+    var dcsType: String { get }
     var capabilities: DCSCapabilities { get }
 
     /// Reads all of the cluster's keys as one consistent view that includes this member's own writes. It can come from
@@ -19,7 +19,7 @@ package protocol DCSClient: Sendable {
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster
     /// Reads the cluster from the DCS servers, including every acknowledged write. Every leadership decision requires
     /// this read.
-    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster
 
     // MARK: Leader lock
 

@@ -1,7 +1,7 @@
 // The kinds of request for the leader lock. Each DCS backend handles all of them with the same code.
 
 /// The purpose of a request for the leader lock.
-package enum LeaderClaim: Sendable, Hashable {
+package enum LeaderLockRequestKind: Sendable, Hashable {
     /// Acquire the lock if it is free, after comparing with the other members.
     case race
     /// Renew the lock. A free lock is not acquired, because another member might have been the leader since.

@@ -18,9 +18,9 @@ package protocol LeaseGuard: Sendable {
     var hasFencer: Bool { get }
     /// Why this member must not be promoted, or nil if it can be. It is checked just before a promotion and can block
     /// briefly.
-    var obstacle: String? { get async }
+    var promotionObstacle: String? { get async }
     /// Why even a running primary must step down, or nil if it can continue.
-    var failureReason: String? { get }
+    var stepDownReason: String? { get }
     /// Returns the fencing event since the last call, or nil if there was none.
     func takeFencingEvent() -> FencingEvent?
     /// A short status for operators, or nil if there is nothing to report.
@@ -38,11 +38,11 @@ package enum Fencing {
 /// Records that a guard terminated PostgreSQL.
 package struct FencingEvent: Sendable, Hashable {
     package var at: Moment
-    package var processes: Int
+    package var terminatedProcessCount: Int
 
-    package init(at: Moment, processes: Int) {
+    package init(at: Moment, terminatedProcessCount: Int) {
         self.at = at
-        self.processes = processes
+        self.terminatedProcessCount = terminatedProcessCount
     }
 }
 
@@ -50,12 +50,12 @@ package struct FencingEvent: Sendable, Hashable {
 package struct NoLeaseGuard: LeaseGuard {
     package init() {}
     package func allowWrites(until end: Moment?) {}
-    package var obstacle: String? { nil }
+    package var promotionObstacle: String? { nil }
     package func takeFencingEvent() -> FencingEvent? { nil }
     package func setWatchdogDeadline(_ end: Moment?) {}
     package func setSuspensionDeadline(_ moment: Moment?) {}
     package var hasFencer: Bool { false }
-    package var failureReason: String? { nil }
+    package var stepDownReason: String? { nil }
     package var summary: String? { nil }
     package func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }

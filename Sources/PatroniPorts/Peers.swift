@@ -11,7 +11,7 @@ package protocol PeerClient: Sendable {
     /// Returns the members that report that they can still reach the leader.
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
     /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
-    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON?
+    func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON?
     /// Sends the leader's heartbeat to a member, with the stamp of the takeover list that the leader relies on. Returns
     /// nil if there is no response.
     func sendHeartbeat(
@@ -21,7 +21,7 @@ package protocol PeerClient: Sendable {
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async
     /// Notifies the Citus coordinator's leader of a change to a worker's primary. Returns false if there is no
     /// response.
-    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool
+    func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool
     /// Requests consent from all `peers` (name to REST API address) for the primary to continue without the DCS,
     /// retrying unreachable ones. Returns one reply per member by the deadline.
     func requestFailsafeConsent(

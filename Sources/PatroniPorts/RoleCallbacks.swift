@@ -10,7 +10,7 @@ package protocol RoleCallbacks: Sendable {
     func didReload(as role: MemberRole) async
     func didChangeRole(to role: MemberRole) async
     /// Waits for callbacks that are still running.
-    func drain() async
+    func waitForCallbacks() async
     /// Runs `pre_promote`. Returns nil if it succeeded or is not configured, and otherwise the reason to cancel the
     /// promotion.
     func runPrePromote() async -> String?

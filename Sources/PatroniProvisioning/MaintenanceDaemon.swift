@@ -18,7 +18,7 @@ struct MaintenanceDaemon {
     private let log = Logger(label: "patroni.care")
     private var renewal: WitnessRenewal
     private var signer: WitnessSigner
-    private var notBefore: [Job: Moment] = [:]
+    private var retryTimes: [Job: Moment] = [:]
     /// The most recent error of each job, until the job succeeds.
     private var failures: [Job: String] = [:]
     private var loggedProblems: [String] = []
@@ -48,7 +48,7 @@ struct MaintenanceDaemon {
 
     /// Runs a job unless a command is modifying the node. A job that fails is retried after a minute.
     private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(NodeError) -> Void) async {
-        guard notBefore[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lock) else {
+        guard retryTimes[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile) else {
             return
         }
         defer { lock.release() }
@@ -58,7 +58,7 @@ struct MaintenanceDaemon {
         } catch {
             log.error("\(error)")
             failures[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
-            notBefore[job] = host.time.now + .seconds(60)
+            retryTimes[job] = host.time.now + .seconds(60)
         }
     }
 
@@ -104,7 +104,7 @@ struct MaintenanceDaemon {
         var statuses = [node.name: NodeStatus(certificates)]
         if let keys {
             statuses = await NodeStatus(certificates).exchange(as: node.name, among: etcdStatus, keys)
-            report.departed = (try? await admin.departedNodes(keys.url)) ?? []
+            report.departedNodes = (try? await admin.departedNodes(keys.url)) ?? []
         }
         let health = EtcdHealth(
             clusterStatus: etcdStatus, address: node.address, quota: EtcdSettings(layout: host.layout).quota,

@@ -41,11 +41,11 @@ private struct JSONReader {
     }
 
     mutating func expect(_ literal: StaticString, _ value: JSON) throws(JSONError) -> JSON {
-        let wanted = literal.withUTF8Buffer { Array($0) }
-        guard bytes.count - position >= wanted.count,
-            bytes[position..<position + wanted.count].elementsEqual(wanted)
+        let desired = literal.withUTF8Buffer { Array($0) }
+        guard bytes.count - position >= desired.count,
+            bytes[position..<position + desired.count].elementsEqual(desired)
         else { throw error("unknown word") }
-        position += wanted.count
+        position += desired.count
         return value
     }
 

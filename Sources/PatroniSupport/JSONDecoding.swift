@@ -54,8 +54,8 @@ private struct TreeDecoder: Decoder {
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
-    func mismatch(_ wanted: String) -> DecodingError {
-        .dataCorrupted(.init(codingPath: codingPath, debugDescription: "expected \(wanted)"))
+    func mismatch(_ desired: String) -> DecodingError {
+        .dataCorrupted(.init(codingPath: codingPath, debugDescription: "expected \(desired)"))
     }
 
     func value<T: Decodable>(_ type: T.Type) throws -> T {
@@ -63,7 +63,7 @@ private struct TreeDecoder: Decoder {
         do {
             return try T(from: self)
         } catch DecodingError.keyNotFound(let key, let context) {
-            guard let kind = type as? any HasDefaults.Type, let filled = try filled(from: kind) else {
+            guard let kind = type as? any HasDefaults.Type, let filled = try decoderWithDefaults(from: kind) else {
                 throw DecodingError.keyNotFound(key, context)
             }
             return try T(from: filled)
@@ -71,7 +71,7 @@ private struct TreeDecoder: Decoder {
     }
 
     /// Returns a decoder for the same JSON with defaults for the missing fields, or nil if none are missing.
-    private func filled(from type: any HasDefaults.Type) throws -> TreeDecoder? {
+    private func decoderWithDefaults(from type: any HasDefaults.Type) throws -> TreeDecoder? {
         guard var object = json.object, let blank = try JSON(encoding: type.defaultValue).object else { return nil }
         let missing = blank.pairs.filter { object[$0.key] == nil }
         for pair in missing { object[pair.key] = pair.value }

@@ -29,11 +29,11 @@ extension JSON {
 private protocol Unordered {
     /// The number of array items per element. A dictionary with non-string keys is encoded as alternating keys and
     /// values.
-    var stride: Int { get }
+    var itemsPerElement: Int { get }
 }
 
-extension Dictionary: Unordered { fileprivate var stride: Int { 2 } }
-extension Set: Unordered { fileprivate var stride: Int { 1 } }
+extension Dictionary: Unordered { fileprivate var itemsPerElement: Int { 2 } }
+extension Set: Unordered { fileprivate var itemsPerElement: Int { 1 } }
 
 /// A node of the tree that is being encoded. All containers for one value share the same node.
 private final class EncodingNode {
@@ -60,7 +60,7 @@ private final class EncodingNode {
             content = .value(json)
         } else {
             try value.encode(to: TreeEncoder(node: self))
-            if let unordered = value as? any Unordered { sort(by: unordered.stride) }
+            if let unordered = value as? any Unordered { sort(by: unordered.itemsPerElement) }
         }
     }
 

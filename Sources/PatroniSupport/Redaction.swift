@@ -7,15 +7,15 @@ package enum Redaction {
 
     /// Removes passwords from every string in the tree, and replaces the value of every field whose name indicates a
     /// secret.
-    package static func tree(_ json: JSON) -> JSON {
+    package static func redactJSON(_ json: JSON) -> JSON {
         switch json {
-        case .string(let text): .string(self.text(text))
-        case .array(let values): .array(values.map(tree))
+        case .string(let text): .string(self.redactText(text))
+        case .array(let values): .array(values.map(redactJSON))
         case .object(let object):
             .object(
                 JSONObject(
                     object.pairs.map { key, value in
-                        (key, isSecret(key) && !value.isNull ? .string(placeholder) : tree(value))
+                        (key, isSecret(key) && !value.isNull ? .string(placeholder) : redactJSON(value))
                     }))
         case .null, .bool, .int, .double: json
         }
@@ -29,7 +29,7 @@ package enum Redaction {
     }
 
     /// Removes the credentials from `scheme://user:password@host`, and masks the value in `password=value`.
-    package static func text(_ text: String) -> String {
+    package static func redactText(_ text: String) -> String {
         let isHarmless = !text.utf8.contains { $0 == UInt8(ascii: "=") || $0 == UInt8(ascii: "@") }
         return isHarmless ? text : maskingSecretValues(removingURLCredentials(text))
     }

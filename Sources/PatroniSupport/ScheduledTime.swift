@@ -5,23 +5,23 @@
 package struct ScheduledTime: Sendable, Hashable {
     package var time: WallTime
     /// Seconds east of UTC.
-    package var offset: Int
+    package var utcOffsetSeconds: Int
 
-    package init(_ time: WallTime, offset: Int = 0) {
+    package init(_ time: WallTime, utcOffsetSeconds: Int = 0) {
         self.time = time
-        self.offset = offset
+        self.utcOffsetSeconds = utcOffsetSeconds
     }
 
     /// Returns nil if the text is not a date or has no time zone.
     package init?(_ text: String) {
         guard let found = ParsedDateTime(text), found.hasZone else { return nil }
-        self.init(WallTime(found.parts), offset: found.parts.offset)
+        self.init(WallTime(found.parts), utcOffsetSeconds: found.parts.utcOffsetSeconds)
     }
 
     /// The time in ISO 8601 format, such as `2026-11-21T10:00:00+01:00`.
-    package var iso: String { time.iso8601(offset: offset) }
+    package var iso: String { time.iso8601(offset: utcOffsetSeconds) }
     /// The ISO format with a space as separator, as shown in restart prompts.
-    package var displayText: String { time.iso8601(offset: offset, separator: " ") }
+    package var displayText: String { time.iso8601(offset: utcOffsetSeconds, separator: " ") }
 }
 
 /// Flight records store the value as a single string, like a ``WallTime``.

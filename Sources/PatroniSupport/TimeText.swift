@@ -15,7 +15,7 @@ package struct ParsedDateTime: Sendable, Hashable {
         let clock = reader.clock ?? DateTimeParser.Clock()
         parts = CalendarParts(
             year: date.year, month: date.month, day: date.day, hour: clock.hour, minute: clock.minute,
-            second: clock.second, microsecond: clock.microsecond, offset: reader.offset ?? 0)
+            second: clock.second, microsecond: clock.microsecond, utcOffsetSeconds: reader.offset ?? 0)
         hasZone = reader.offset != nil
     }
 }

@@ -31,7 +31,7 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
 package struct CalendarParts: Sendable, Hashable {
     package var year, month, day, hour, minute, second, microsecond: Int
     /// Seconds east of UTC.
-    package var offset: Int
+    package var utcOffsetSeconds: Int
 }
 
 extension WallTime {
@@ -43,12 +43,12 @@ extension WallTime {
         let (year, month, day) = Self.civil(fromDays: days)
         return CalendarParts(
             year: year, month: month, day: day, hour: Int(rest / 3600), minute: Int(rest % 3600 / 60),
-            second: Int(rest % 60), microsecond: Int(micro), offset: offset)
+            second: Int(rest % 60), microsecond: Int(micro), utcOffsetSeconds: offset)
     }
 
     package init(_ parts: CalendarParts) {
         let days = Self.days(year: parts.year, month: parts.month, day: parts.day)
-        let seconds = days * 86400 + Int64(parts.hour * 3600 + parts.minute * 60 + parts.second - parts.offset)
+        let seconds = days * 86400 + Int64(parts.hour * 3600 + parts.minute * 60 + parts.second - parts.utcOffsetSeconds)
         self.init(microseconds: seconds * 1_000_000 + Int64(parts.microsecond))
     }
 

@@ -15,18 +15,18 @@ struct RecordBuffer {
     private var bytes: [UInt8] = []
     private var checksum = WALChecksum()
     /// The number of bytes that have not been appended yet.
-    private(set) var missing: Int
+    private(set) var missingByteCount: Int
 
     /// Returns nil if `length` is not a valid record length.
     init?(length: Int) {
         guard (WALRecord.headerSize...Self.maximumLength).contains(length) else { return nil }
-        (self.length, missing) = (length, length)
+        (self.length, missingByteCount) = (length, length)
     }
 
     mutating func append(_ part: [UInt8]) {
-        let headerBytes = min(part.count, max(0, WALRecord.headerSize - (length - missing)))
+        let headerBytes = min(part.count, max(0, WALRecord.headerSize - (length - missingByteCount)))
         checksum.add(part, headerBytes..<part.count)
-        missing -= part.count
+        missingByteCount -= part.count
         if bytes.isEmpty {
             bytes = part
         } else if bytes.count < Self.retainedLimit || bytes[Self.managerOffset] == WALRecord.ResourceManagerID.transaction {

@@ -16,9 +16,9 @@ package struct WALReader {
     private let pageSize: UInt64
     private let segmentSize: UInt64
     private let source: any WALSource
-    private var window: [UInt8] = []
+    private var readBuffer: [UInt8] = []
     private var windowStart: UInt64 = 0
-    private var previous: UInt64?
+    private var previousRecordStart: UInt64?
 
     private static let windowSize = 1 << 20
     /// An upper bound that keeps LSN arithmetic from overflowing. No server writes this much WAL.
@@ -57,11 +57,11 @@ package struct WALReader {
             case .invalid: return nil
             case .abandoned: continue
             case .record(let record):
-                guard previous.map({ $0 == record.previous }) ?? true else { return nil }
-                previous = record.start.rawValue
+                guard previousRecordStart.map({ $0 == record.previousRecordStart }) ?? true else { return nil }
+                previousRecordStart = record.start.rawValue
                 lsn = Self.aligned(lsn)
                 // After a segment switch, the rest of the file is unused.
-                if record.isSwitch { lsn = (lsn + segmentSize - 1) / segmentSize * segmentSize }
+                if record.isSegmentSwitch { lsn = (lsn + segmentSize - 1) / segmentSize * segmentSize }
                 position = LSN(lsn)
                 return record
             }
@@ -77,13 +77,13 @@ package struct WALReader {
             guard let page = page(at: address), let offset = firstRecordOffset(in: page) else { continue }
             var lsn = address + offset
             guard case .record = assemble(at: &lsn) else { continue }
-            (position, previous) = (LSN(address + offset), nil)
+            (position, previousRecordStart) = (LSN(address + offset), nil)
             return true
         }
         return false
     }
 
-    private enum Assembly {
+    private enum AssemblyResult {
         case record(WALRecord)
         /// A crash interrupted the record, and PostgreSQL continued the WAL at the first page that was missing.
         case abandoned
@@ -92,7 +92,7 @@ package struct WALReader {
 
     /// Reads the record at the given LSN, skipping the page headers inside it, and advances the LSN to where reading
     /// continues.
-    private mutating func assemble(at lsn: inout UInt64) -> Assembly {
+    private mutating func assemble(at lsn: inout UInt64) -> AssemblyResult {
         if lsn % pageSize == 0 {
             guard let page = page(at: lsn), !page.isContinued else { return .invalid }
             lsn += page.length
@@ -102,14 +102,14 @@ package struct WALReader {
         guard var buffer = RecordBuffer(length: Int(cursor.next(UInt32.self))) else { return .invalid }
         let start = LSN(lsn)
         while true {
-            let count = min(Int(pageSize - lsn % pageSize), buffer.missing)
+            let count = min(Int(pageSize - lsn % pageSize), buffer.missingByteCount)
             guard let part = read(lsn, count) else { return .invalid }
             buffer.append(part)
             lsn += UInt64(count)
-            if buffer.missing == 0 { return buffer.record(at: start).map(Assembly.record) ?? .invalid }
+            if buffer.missingByteCount == 0 { return buffer.record(at: start).map(AssemblyResult.record) ?? .invalid }
             guard let page = page(at: lsn) else { return .invalid }
             if page.overwritesContinuation { return .abandoned }
-            guard page.isContinued, Int(page.remainingLength) == buffer.missing else { return .invalid }
+            guard page.isContinued, Int(page.remainingLength) == buffer.missingByteCount else { return .invalid }
             lsn += page.length
         }
     }
@@ -149,12 +149,12 @@ package struct WALReader {
     /// Reads `count` bytes, or returns nil if fewer are available. The range never crosses a page boundary.
     private mutating func read(_ lsn: UInt64, _ count: Int) -> [UInt8]? {
         guard lsn < Self.maximumPosition else { return nil }
-        if lsn < windowStart || lsn + UInt64(count) > windowStart + UInt64(window.count) {
+        if lsn < windowStart || lsn + UInt64(count) > windowStart + UInt64(readBuffer.count) {
             windowStart = lsn / pageSize * pageSize
-            window = source.bytes(from: LSN(windowStart), count: Self.windowSize)
+            readBuffer = source.bytes(from: LSN(windowStart), count: Self.windowSize)
         }
         let offset = Int(lsn - windowStart)
-        return offset + count <= window.count ? Array(window[offset..<offset + count]) : nil
+        return offset + count <= readBuffer.count ? Array(readBuffer[offset..<offset + count]) : nil
     }
 
     private static func aligned(_ lsn: UInt64) -> UInt64 { (lsn + 7) & ~7 }

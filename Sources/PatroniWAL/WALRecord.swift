@@ -6,25 +6,25 @@ import PatroniClusterModel
 package struct RelationFile: Sendable, Hashable, Comparable {
     package var tablespace: UInt32
     package var database: UInt32
-    package var number: UInt32
+    package var fileNumber: UInt32
 
-    package init(tablespace: UInt32, database: UInt32, number: UInt32) {
-        (self.tablespace, self.database, self.number) = (tablespace, database, number)
+    package init(tablespace: UInt32, database: UInt32, fileNumber: UInt32) {
+        (self.tablespace, self.database, self.fileNumber) = (tablespace, database, fileNumber)
     }
 
     package init(_ cursor: inout ByteCursor) {
         tablespace = cursor.next(UInt32.self)
         database = cursor.next(UInt32.self)
-        number = cursor.next(UInt32.self)
+        fileNumber = cursor.next(UInt32.self)
     }
 
     /// Whether initdb created the file, which makes it a system catalog. `pg_largeobject` is excluded, because it
     /// contains user data.
-    package var isInitialCatalog: Bool { number < 16384 && number != Self.largeObjects }
+    package var isInitialCatalog: Bool { fileNumber < 16384 && fileNumber != Self.largeObjects }
     private static let largeObjects: UInt32 = 2613
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.database, left.number, left.tablespace) < (right.database, right.number, right.tablespace)
+        (left.database, left.fileNumber, left.tablespace) < (right.database, right.fileNumber, right.tablespace)
     }
 }
 
@@ -33,8 +33,8 @@ package struct WALRecord {
 
     package let start: LSN
     package let bytes: [UInt8]
-    package let transaction: UInt32
-    let previous: UInt64
+    package let xid: UInt32
+    let previousRecordStart: UInt64
     package let info: UInt8
     package let resourceManager: UInt8
 
@@ -44,13 +44,13 @@ package struct WALRecord {
         self.bytes = bytes
         var cursor = ByteCursor(bytes)
         cursor.skip(4)
-        transaction = cursor.next(UInt32.self)
-        previous = cursor.next(UInt64.self)
+        xid = cursor.next(UInt32.self)
+        previousRecordStart = cursor.next(UInt64.self)
         info = cursor.next(UInt8.self)
         resourceManager = cursor.next(UInt8.self)
     }
 
-    var isSwitch: Bool { resourceManager == ResourceManagerID.xlog && info & 0xF0 == 0x40 }
+    var isSegmentSwitch: Bool { resourceManager == ResourceManagerID.xlog && info & 0xF0 == 0x40 }
 
     /// The IDs of PostgreSQL's resource managers, the subsystems that write WAL records.
     package enum ResourceManagerID {
@@ -98,7 +98,7 @@ package struct WALRecord {
 
     package struct Parts {
         package var blocks: [Block] = []
-        package var main = 0..<0
+        package var mainData = 0..<0
     }
 
     /// Splits the record into its blocks and main data. Returns nil if it is malformed for this version.
@@ -133,7 +133,7 @@ package struct WALRecord {
         // The reader retains only the beginning of a very large record.
         var header = ByteCursor(bytes)
         let isTruncated = Int(header.next(UInt32.self)) > bytes.count
-        parts.main = cursor.take(isTruncated ? min(mainSize, cursor.remaining) : mainSize)
+        parts.mainData = cursor.take(isTruncated ? min(mainSize, cursor.remaining) : mainSize)
         return cursor.hasOverrun ? nil : parts
     }
 
@@ -155,7 +155,7 @@ package struct WALRecord {
             }
             image = Image(holeOffset: hole, holeLength: holeLength, compression: compression)
         }
-        let none = RelationFile(tablespace: 0, database: 0, number: 0)
+        let none = RelationFile(tablespace: 0, database: 0, fileNumber: 0)
         let relation = flags & 0x80 != 0 ? last?.relation ?? none : RelationFile(&cursor)
         let block = Block(relation: relation, fork: flags & 0x0F, number: cursor.next(UInt32.self), image: image)
         return (block, (imageSize, dataSize))

@@ -9,24 +9,24 @@ import PatroniWAL
 package struct ChangeDecoder {
     private let catalog: CatalogSnapshot
     private let format: WALFormat
-    private let fork: LSN
+    private let forkLSN: LSN
     private let emit: (LossEvent) -> Void
     private var recorder: ChangeRecorder
     private var horizon = TransactionHorizon()
     private var ledger = ReplayLedger()
     /// The transactions that were prepared after the fork and are neither committed nor rolled back.
-    private var prepared: Set<UInt32> = []
+    private var preparedXIDs: Set<UInt32> = []
     private var changedDatabases: Set<UInt32> = []
     private var lastCommit = WallTime(microseconds: 0)
     /// The reason why all later transactions are inexact.
     private var defect: String?
 
     package init(
-        _ catalog: CatalogSnapshot, _ format: WALFormat, fork: LSN, storage: any SpoolStorage,
+        _ catalog: CatalogSnapshot, _ format: WALFormat, forkLSN: LSN, storage: any SpoolStorage,
         emit: @escaping (LossEvent) -> Void
     ) {
-        (self.catalog, self.format, self.fork, self.emit) = (catalog, format, fork, emit)
-        recorder = ChangeRecorder(catalog, format, fork: fork, storage: storage)
+        (self.catalog, self.format, self.forkLSN, self.emit) = (catalog, format, forkLSN, emit)
+        recorder = ChangeRecorder(catalog, format, fork: forkLSN, storage: storage)
         if let xid = catalog.forkXID {
             emit(.setup(ReplaySession.setup(forkXID: xid)))
         } else {
@@ -41,10 +41,10 @@ package struct ChangeDecoder {
     }
 
     package mutating func process(_ record: WALRecord) throws(SpoolError) {
-        horizon.observe(record, format, fork: fork)
+        horizon.observe(record, format, fork: forkLSN)
         let kind = RecordKind(record, format)
         if kind == .transactionEnd, let end = TransactionEnd(record, format) {
-            return try finish(end, isLost: record.start >= fork)
+            return try finish(end, isLost: record.start >= forkLSN)
         }
         let isUnderstood = try recorder.record(record, kind: kind) && kind != .transactionEnd
         if !isUnderstood, defect == nil { reportDefect("the WAL record at \(record.start) is not supported") }
@@ -55,25 +55,25 @@ package struct ChangeDecoder {
         for database in catalog.databases {
             let statements = recorder.takeSequences(in: database.oid)
             if !statements.isEmpty {
-                var transaction = LostTransaction(number: 0, at: lastCommit)
-                (transaction.database, transaction.reasons) = (database.name, defect.map { [$0] } ?? [])
+                var transaction = LostTransaction(transactionID: 0, committedAt: lastCommit)
+                (transaction.database, transaction.reasonsNotToExecute) = (database.name, defect.map { [$0] } ?? [])
                 for event in [.begin(transaction)] + statements.map(LossEvent.statement) + [.commit] { emit(event) }
             }
             guard changedDatabases.contains(database.oid), let table = database.unloggedTable else { continue }
             emit(.gap("database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
         }
-        for xid in prepared.sorted() {
+        for xid in preparedXIDs.sorted() {
             emit(.gap("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
         }
     }
 
     private mutating func finish(_ end: TransactionEnd, isLost: Bool) throws(SpoolError) {
         if end.kind == .prepared {
-            if isLost { prepared.insert(end.xid) }
+            if isLost { preparedXIDs.insert(end.xid) }
             return
         }
         for xid in [end.xid] + end.subtransactions { recorder.endTransaction(xid) }
-        let wasPreparedBeforeFork = prepared.remove(end.xid) == nil && end.wasPrepared
+        let wasPreparedBeforeFork = preparedXIDs.remove(end.xid) == nil && end.wasPrepared
         guard end.kind == .committed, isLost else { return }
         let emit = emit
         var summary = TransactionSummary()
@@ -81,18 +81,18 @@ package struct ChangeDecoder {
         let isPartial = !horizon.covers(end.xid)
         if summary.isEmpty, !isPartial { return }
 
-        var transaction = LostTransaction(number: end.xid, at: end.time)
+        var transaction = LostTransaction(transactionID: end.xid, committedAt: end.time)
         let database = catalog.databases.first { $0.oid == summary.database }
         transaction.database = database?.name ?? ""
-        transaction.reasons = reasons(summary)
-        if isPartial { transaction.reasons.append("it might have begun before the first kept WAL record") }
+        transaction.reasonsNotToExecute = reasons(summary)
+        if isPartial { transaction.reasonsNotToExecute.append("it might have begun before the first kept WAL record") }
         if wasPreparedBeforeFork {
-            transaction.reasons.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
+            transaction.reasonsNotToExecute.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
-        if !transaction.isExact { ledger.skip(summary, xid: end.xid, isPartial: isPartial, recorder.map) }
+        if !transaction.isExact { ledger.skip(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap) }
         if transaction.isExact {
-            let tables = summary.relations.sorted().compactMap { recorder.map.writer($0, in: summary.database) }
-            transaction.checks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)
+            let tables = summary.relations.sorted().compactMap { recorder.relationMap.writer($0, in: summary.database) }
+            transaction.schemaChecks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)
         }
         lastCommit = end.time
         changedDatabases.insert(summary.database)
@@ -109,9 +109,9 @@ package struct ChangeDecoder {
 
     private func reasons(_ summary: TransactionSummary) -> [String] {
         var reasons = summary.problems.map { problem in
-            problem.kind.message(table: recorder.map.writer(problem.relation, in: summary.database)?.name ?? "a table")
+            problem.kind.message(table: recorder.relationMap.writer(problem.relation, in: summary.database)?.name ?? "a table")
         }
-        if let xid = ledger.dependency(of: summary, recorder.map) {
+        if let xid = ledger.dependency(of: summary, recorder.relationMap) {
             reasons.append("it might depend on transaction \(xid), which is not exact")
         }
         return reasons + (defect.map { [$0] } ?? [])

@@ -6,24 +6,24 @@ import PatroniWAL
 struct ChangeRecorder {
     private let format: WALFormat
     private let fork: LSN
-    private(set) var map: RelationMap
+    private(set) var relationMap: RelationMap
     var spool: ChangeSpool
     private var cache = TupleCache()
     private var toast = ToastBuffer()
-    private var speculative: [UInt32: (entry: SpoolEntry, text: String)] = [:]
+    private var speculativeInserts: [UInt32: (entry: SpoolEntry, text: String)] = [:]
     /// The statements that advance sequences, by database and OID. Sequence changes do not belong to a transaction.
     private var sequences: [UInt32: [UInt32: String]] = [:]
 
     init(_ catalog: CatalogSnapshot, _ format: WALFormat, fork: LSN, storage: any SpoolStorage) {
         (self.format, self.fork) = (format, fork)
-        map = RelationMap(catalog, format)
+        relationMap = RelationMap(catalog, format)
         spool = ChangeSpool(storage)
     }
 
     mutating func endTransaction(_ xid: UInt32) {
-        map.endTransaction(xid)
+        relationMap.endTransaction(xid)
         toast.discard(xid)
-        speculative[xid] = nil
+        speculativeInserts[xid] = nil
     }
 
     /// Removes and returns the statements for the sequences that have advanced in a database.
@@ -33,13 +33,13 @@ struct ChangeRecorder {
 
     /// Returns false if the record is not understood and belongs to no transaction.
     mutating func record(_ record: WALRecord, kind: RecordKind) throws(SpoolError) -> Bool {
-        let xid = record.transaction
+        let xid = record.xid
         guard let parts = record.parts(format) else { return try addUnknown(by: xid, database: 0) }
-        for block in parts.blocks where block.image != nil && block.fork == 0 && map.needsTuples(of: block.relation) {
+        for block in parts.blocks where block.image != nil && block.fork == 0 && relationMap.needsTuples(of: block.relation) {
             cache.store(image: record.pageImage(block), of: block)
         }
         let file = parts.blocks.first?.relation
-        var main = ByteCursor(record.bytes, parts.main)
+        var main = ByteCursor(record.bytes, parts.mainData)
         switch kind {
         case .irrelevant, .transactionEnd: break
         case .rows:
@@ -49,29 +49,29 @@ struct ChangeRecorder {
             }
             for change in changes { try add(change, in: file, record) }
         case .confirmInsert:
-            if let (entry, text) = speculative.removeValue(forKey: xid) { try spool.append(entry, text: text, by: xid) }
+            if let (entry, text) = speculativeInserts.removeValue(forKey: xid) { try spool.append(entry, text: text, by: xid) }
         case .createFile:
             let file = RelationFile(&main)
-            if main.next(UInt32.self) == 0 { map.create(file, by: xid, isAfterFork: record.start >= fork) }
+            if main.next(UInt32.self) == 0 { relationMap.create(file, by: xid, isAfterFork: record.start >= fork) }
         case .truncateFile:
             // VACUUM also truncates files, but only removes empty pages.
             main.skip(4)
             let file = RelationFile(&main)
-            guard map.isUncommitted(file), let writer = map.writer(of: file) else { break }
+            guard relationMap.isUncommitted(file), let writer = relationMap.writer(of: file) else { break }
             if xid == 0 { return false }
             try add(writer.truncation, to: writer, in: file.database, by: xid)
         case .pageImages:
-            guard let file, xid != 0, parts.blocks.first?.fork == 0, let writer = map.writer(of: file),
+            guard let file, xid != 0, parts.blocks.first?.fork == 0, let writer = relationMap.writer(of: file),
                 writer.relation.kind != "i"
             else { break }
             try add(ChangeText(text: "", problem: .pageImages), to: writer, in: file.database, by: xid)
         case .sequence:
             if let file, record.start >= fork { advanceSequence(file, &main) }
         case .generic:
-            if file.flatMap(map.writer(of:))?.relation.kind == "i" { break }
+            if file.flatMap(relationMap.writer(of:))?.relation.kind == "i" { break }
             // The file is an index of a relation that was created after the fork, so its transaction is already
             // inexact.
-            if file.flatMap(map.nameOfNewFile) != nil { break }
+            if file.flatMap(relationMap.nameOfNewFile) != nil { break }
             return try addUnknown(by: xid, database: file?.database ?? 0)
         case .logicalMessage:
             try spool.append(SpoolEntry(database: main.next(UInt32.self), problem: .logicalMessage), by: xid)
@@ -99,29 +99,29 @@ struct ChangeRecorder {
     }
 
     private mutating func add(_ change: RowChange, in file: RelationFile, _ record: WALRecord) throws(SpoolError) {
-        let (xid, database) = (record.transaction, file.database)
-        if let id = change.newID, map.needsTuples(of: file) {
+        let (xid, database) = (record.xid, file.database)
+        if let id = change.newID, relationMap.needsTuples(of: file) {
             var tuple = change.new
             tuple?.xmin = xid
             cache.store(tuple, at: id)
         }
-        if let catalog = map.catalog(of: file) {
-            switch map.interpret(change, in: catalog, of: database, by: xid, isAfterFork: record.start >= fork) {
+        if let catalog = relationMap.systemCatalogOID(of: file) {
+            switch relationMap.interpret(change, in: catalog, of: database, by: xid, isAfterFork: record.start >= fork) {
             case .harmless: break
             case .truncate(let writer): try add(writer.truncation, to: writer, in: database, by: xid)
             case .inexact(let entry): try spool.append(entry, by: xid)
             }
             return
         }
-        guard let writer = map.writer(of: file) else { return try addToUnknownRelation(change, in: file, by: xid) }
+        guard let writer = relationMap.writer(of: file) else { return try addToUnknownRelation(change, in: file, by: xid) }
         if writer.relation.kind == "t" {
             if change.newID == nil || change.new.map({ toast.add($0, by: xid, format) }) == true { return }
             return try add(ChangeText(text: "", problem: .newRowMissing), to: writer, in: database, by: xid)
         }
-        if change.kind == .cancelInsert { return speculative[xid] = nil }
+        if change.kind == .cancelInsert { return speculativeInserts[xid] = nil }
         let text = writer.text(of: change) { toast.take($0, by: xid) }
         guard change.kind == .speculativeInsert else { return try add(text, to: writer, in: database, by: xid) }
-        speculative[xid] = (
+        speculativeInserts[xid] = (
             SpoolEntry(database: database, relation: writer.relation.oid, problem: text.problem), text.text
         )
     }
@@ -131,9 +131,9 @@ struct ChangeRecorder {
     private mutating func addToUnknownRelation(
         _ change: RowChange, in file: RelationFile, by xid: UInt32
     ) throws(SpoolError) {
-        let name = map.nameOfNewFile(file)
+        let name = relationMap.nameOfNewFile(file)
         let verb = change.oldID == nil ? "INSERT INTO" : change.newID == nil ? "DELETE FROM" : "UPDATE"
-        let text = name == "" ? "" : "\(verb) \(name ?? "<file \(file.number)>") <not available>;"
+        let text = name == "" ? "" : "\(verb) \(name ?? "<file \(file.fileNumber)>") <not available>;"
         let entry = SpoolEntry(
             database: file.database, effect: name == nil ? .unknown : .rows, problem: .unknownRelation)
         try spool.append(entry, text: text, by: xid)
@@ -142,7 +142,7 @@ struct ChangeRecorder {
     /// Records a `setval` statement. It never moves a sequence backward, because the new primary might have used later
     /// values.
     private mutating func advanceSequence(_ file: RelationFile, _ main: inout ByteCursor) {
-        guard let writer = map.writer(of: file), writer.relation.kind == "S" else { return }
+        guard let writer = relationMap.writer(of: file), writer.relation.kind == "S" else { return }
         // The file is followed by a tuple header, last_value, log_cnt and is_called.
         main.skip(12 + 24)
         let value = main.next(Int64.self)

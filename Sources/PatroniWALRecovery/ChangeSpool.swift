@@ -28,7 +28,7 @@ struct SpoolEntry {
     var database: UInt32
     var relation: UInt32 = 0
     var effect = Effect.rows
-    var problem: Inexactness?
+    var problem: ReplayObstacle?
 }
 
 /// Memory use is independent of the number and size of transactions: nothing is recorded per transaction, and the entries
@@ -46,7 +46,7 @@ struct ChangeSpool {
     private var window: (start: Int, bytes: [UInt8]) = (0, [])
     /// An index for scans: no entry before `offset` has a transaction ID above `highestXID`. Removing a mark only makes
     /// scans longer.
-    private var marks: [(highestXID: UInt32, offset: Int)] = []
+    private var scanIndex: [(highestXID: UInt32, offset: Int)] = []
     private var highestXID: UInt32?
 
     init(_ storage: any SpoolStorage) { self.storage = storage }
@@ -55,8 +55,8 @@ struct ChangeSpool {
 
     mutating func append(_ entry: SpoolEntry, text: String = "", by xid: UInt32) throws(SpoolError) {
         if highestXID.map({ RunningTransactions.isBefore($0, xid) }) ?? true {
-            if let highestXID { marks.append((highestXID, size)) }
-            if marks.count > Self.markLimit { marks = stride(from: 0, to: marks.count, by: 2).map { marks[$0] } }
+            if let highestXID { scanIndex.append((highestXID, size)) }
+            if scanIndex.count > Self.markLimit { scanIndex = stride(from: 0, to: scanIndex.count, by: 2).map { scanIndex[$0] } }
             highestXID = xid
         }
         for word in [xid, UInt32(text.utf8.count), entry.database, entry.relation] {
@@ -78,8 +78,8 @@ struct ChangeSpool {
         let top = end.xid
         guard let highestXID, !RunningTransactions.isBefore(highestXID, top) else { return }
         let members = ([0] + end.subtransactions.map { $0 &- top }).sorted()
-        let next = Self.firstIndex(marks.count) { !RunningTransactions.isBefore(marks[$0].highestXID, top) }
-        var offset = next == 0 ? 0 : marks[next - 1].offset
+        let next = Self.firstIndex(scanIndex.count) { !RunningTransactions.isBefore(scanIndex[$0].highestXID, top) }
+        var offset = next == 0 ? 0 : scanIndex[next - 1].offset
         var count = 0
         while offset < size {
             var header = ByteCursor(try read(from: offset, count: Self.headerSize))
@@ -92,7 +92,7 @@ struct ChangeSpool {
             let entry = SpoolEntry(
                 database: header.next(UInt32.self), relation: header.next(UInt32.self),
                 effect: SpoolEntry.Effect(rawValue: header.next(UInt8.self)) ?? .unknown,
-                problem: Inexactness(rawValue: header.next(UInt8.self)))
+                problem: ReplayObstacle(rawValue: header.next(UInt8.self)))
             visit(entry, readsText ? try read(from: offset - length, count: length) : [])
         }
     }

@@ -26,7 +26,7 @@ package struct CommittedRows: Sendable, Hashable {
     package var classRows: Set<PgClassRow> = []
     /// The tables that TRUNCATE emptied, if the WAL identifies them.
     package var truncated: Set<Table> = []
-    package var end = LSN.zero
+    package var endOfWAL = LSN.zero
     /// The files of sequences, and the files that extensions wrote with generic WAL records.
     package var otherFiles: Set<RelationFile> = []
     /// Whether a counted transaction might have changes before the first record that was read.
@@ -37,9 +37,9 @@ package struct CommittedRows: Sendable, Hashable {
     /// A table, identified by database OID and table OID.
     package struct Table: Sendable, Hashable {
         package var database: UInt32
-        package var number: UInt32
+        package var oid: UInt32
 
-        package init(database: UInt32, number: UInt32) { (self.database, self.number) = (database, number) }
+        package init(database: UInt32, oid: UInt32) { (self.database, self.oid) = (database, oid) }
     }
 
     package init() {}
@@ -61,7 +61,7 @@ package struct CommitCounter {
     private let fork: LSN
     /// The files of system catalogs that were rewritten after initdb.
     private let catalogFiles: Set<RelationFile>
-    private var open: [UInt32: PendingChanges] = [:]
+    private var openTransactions: [UInt32: PendingChanges] = [:]
     private var rows = PendingRowCounts()
     private var classRows = TupleCache()
     private var horizon = TransactionHorizon()
@@ -80,31 +80,31 @@ package struct CommitCounter {
         if let change = HeapChange(record, format) {
             switch change {
             case .rows(let relation, let counts):
-                rows.add(counts, in: relation, by: record.transaction)
-                if relation.number == PgClassRow.pgClassFileNumber {
+                rows.add(counts, in: relation, by: record.xid)
+                if relation.fileNumber == PgClassRow.pgClassFileNumber {
                     let entries = PgClassRow.all(in: record, format, cache: &classRows)
-                    open[record.transaction, default: PendingChanges()].entries.formUnion(entries)
+                    openTransactions[record.xid, default: PendingChanges()].entries.formUnion(entries)
                 }
-            case .truncated(let tables): open[record.transaction, default: PendingChanges()].truncated.formUnion(tables)
+            case .truncated(let tables): openTransactions[record.xid, default: PendingChanges()].truncated.formUnion(tables)
             }
         } else if record.resourceManager == WALRecord.ResourceManagerID.storage, record.info & 0xF0 == 0x10 {
-            guard let main = record.parts(format)?.main else { return }
+            guard let main = record.parts(format)?.mainData else { return }
             var cursor = ByteCursor(record.bytes, main)
             let file = RelationFile(&cursor)
             // Fork 0 is the main fork. The others are auxiliary, such as the free space map.
-            if cursor.next(UInt32.self) == 0 { open[record.transaction, default: PendingChanges()].newFiles.insert(file) }
+            if cursor.next(UInt32.self) == 0 { openTransactions[record.xid, default: PendingChanges()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
             finish(end, isAfterFork: record.start >= fork)
         } else if record.resourceManager == WALRecord.ResourceManagerID.xlog {
             // The first change to a page after a checkpoint is often a hint bit, which writes a full-page image.
             for block in record.parts(format)?.blocks ?? []
-            where block.relation.number == PgClassRow.pgClassFileNumber && block.fork == 0 {
+            where block.relation.fileNumber == PgClassRow.pgClassFileNumber && block.fork == 0 {
                 classRows.store(image: record.pageImage(block), of: block)
             }
         } else {
             switch RecordKind(record, format) {
             case .sequence, .generic: totals.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
-            case .unknown, .logicalMessage, .rows: open[record.transaction, default: PendingChanges()].hasUnknownRecords = true
+            case .unknown, .logicalMessage, .rows: openTransactions[record.xid, default: PendingChanges()].hasUnknownRecords = true
             default: break
             }
         }
@@ -116,7 +116,7 @@ package struct CommitCounter {
             return
         }
         let members = [end.xid] + end.subtransactions
-        let parts = members.compactMap { open.removeValue(forKey: $0) }
+        let parts = members.compactMap { openTransactions.removeValue(forKey: $0) }
         let counts = rows.remove(members).filter { $0.value.total != 0 }
         prepared.remove(end.xid)
         guard end.kind == .committed, isAfterFork else { return }
@@ -152,7 +152,7 @@ package struct CommitCounter {
     package func result(end: LSN) -> CommittedRows {
         var found = totals
         found.prepared = prepared.count
-        found.end = end
+        found.endOfWAL = end
         found.forkXID = horizon.forkXID
         return found
     }

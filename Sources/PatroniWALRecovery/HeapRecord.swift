@@ -34,13 +34,13 @@ enum HeapChange {
         default: return nil
         }
         guard let parts = record.parts(format) else { return nil }
-        var cursor = ByteCursor(record.bytes, parts.main)
+        var cursor = ByteCursor(record.bytes, parts.mainData)
         if record.resourceManager == WALRecord.ResourceManagerID.heap, operation == 0x30 {
             let database = cursor.next(UInt32.self)
             let count = Int(cursor.next(UInt32.self))
             cursor.skip(4)
             guard count * 4 <= cursor.remaining else { return nil }
-            self = .truncated((0..<count).map { _ in .init(database: database, number: cursor.next(UInt32.self)) })
+            self = .truncated((0..<count).map { _ in .init(database: database, oid: cursor.next(UInt32.self)) })
             return
         }
         guard let relation = parts.blocks.first?.relation else { return nil }

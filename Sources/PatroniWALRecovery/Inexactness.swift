@@ -1,6 +1,6 @@
 // The reasons why a change cannot be replayed exactly.
 
-enum Inexactness: UInt8, Error {
+enum ReplayObstacle: UInt8, Error {
     case unknownRecord = 1
     case logicalMessage, catalogChange, largeObject, unknownRelation, unprovenTable, notPlainTable, replicaTrigger
     case pageImages, newRowMissing, oldRowMissing, unreadableValue, identityChange, sequenceRestart

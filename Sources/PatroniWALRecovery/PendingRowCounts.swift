@@ -17,7 +17,7 @@ struct PendingRowCounts {
     private var patterns: [Pattern] = []
     private var indices: [Counts: UInt32] = [:]
     private var freeIndices: [UInt32] = []
-    private var parked: [UInt32: UInt32] = [:]
+    private var patternIndexByXID: [UInt32: UInt32] = [:]
 
     mutating func add(_ counts: RowCounts, in file: RelationFile, by xid: UInt32) {
         if xid != active.xid {
@@ -44,11 +44,11 @@ struct PendingRowCounts {
         if index == patterns.count { patterns.append(Pattern(counts: [:])) }
         patterns[Int(index)].counts = active.counts
         patterns[Int(index)].referenceCount += 1
-        (indices[active.counts], parked[active.xid]) = (index, index)
+        (indices[active.counts], patternIndexByXID[active.xid]) = (index, index)
     }
 
     private mutating func unpark(_ xid: UInt32) -> Counts {
-        guard let index = parked.removeValue(forKey: xid) else { return [:] }
+        guard let index = patternIndexByXID.removeValue(forKey: xid) else { return [:] }
         let pattern = patterns[Int(index)]
         patterns[Int(index)].referenceCount -= 1
         if pattern.referenceCount == 1 {

@@ -58,7 +58,7 @@ enum RecordKind {
 
     /// Returns false for a non-transactional message, and for the empty message with which the agent tests writes.
     private static func isApplicationMessage(_ record: WALRecord, _ format: WALFormat) -> Bool {
-        guard let main = record.parts(format)?.main, main.count >= 24 else { return true }
+        guard let main = record.parts(format)?.mainData, main.count >= 24 else { return true }
         let message = record.bytes[main]
         let isProbe = message.dropFirst(24).elementsEqual("patroni\0".utf8)
         return message[main.lowerBound + 4] != 0 && !isProbe

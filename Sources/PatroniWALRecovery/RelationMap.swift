@@ -34,11 +34,11 @@ struct RelationMap {
     init(_ catalog: CatalogSnapshot, _ format: WALFormat) {
         self.format = format
         for database in catalog.databases {
-            let classFile = RelationFile(tablespace: 0, database: database.oid, number: database.classFile)
+            let classFile = RelationFile(tablespace: 0, database: database.oid, fileNumber: database.classFile)
             for relation in database.relations {
-                writers[Key(database: database.oid, number: relation.oid)] = TableWriter(
+                writers[Key(database: database.oid, oid: relation.oid)] = TableWriter(
                     relation, in: database, format, forkXID: catalog.forkXID ?? 0)
-                files[RelationFile(tablespace: relation.tablespace, database: database.oid, number: relation.file)] =
+                files[RelationFile(tablespace: relation.tablespace, database: database.oid, fileNumber: relation.file)] =
                     relation.oid
                 guard relation.isUnchanged else { continue }
                 classRows[TupleID(file: classFile, block: relation.block, offset: relation.offset)] = relation.oid
@@ -46,25 +46,25 @@ struct RelationMap {
         }
     }
 
-    func writer(_ oid: UInt32, in database: UInt32) -> TableWriter? { writers[Key(database: database, number: oid)] }
+    func writer(_ oid: UInt32, in database: UInt32) -> TableWriter? { writers[Key(database: database, oid: oid)] }
 
     func writer(of file: RelationFile) -> TableWriter? { files[file].flatMap { writer($0, in: file.database) } }
 
     /// Returns the OID of the system catalog that is stored in the file, or zero for a shared catalog that was
     /// rewritten.
-    func catalog(of file: RelationFile) -> UInt32? {
+    func systemCatalogOID(of file: RelationFile) -> UInt32? {
         if let relation = writer(of: file)?.relation { return relation.isCatalog ? relation.oid : nil }
-        return file.number < 16384 ? file.number : file.database == 0 ? 0 : nil
+        return file.fileNumber < 16384 ? file.fileNumber : file.database == 0 ? 0 : nil
     }
 
     /// Returns whether old row versions in the file might be needed.
     func needsTuples(of file: RelationFile) -> Bool {
-        guard let catalog = catalog(of: file) else { return writer(of: file)?.relation.kind == "r" }
+        guard let catalog = systemCatalogOID(of: file) else { return writer(of: file)?.relation.kind == "r" }
         return [Self.attributeCatalog, Self.classCatalog, Self.indexCatalog].contains(catalog)
     }
 
     /// Returns the name of a relation whose file was created after the fork, or nil for other files.
-    func nameOfNewFile(_ file: RelationFile) -> String? { newFiles[Key(database: file.database, number: file.number)] }
+    func nameOfNewFile(_ file: RelationFile) -> String? { newFiles[Key(database: file.database, oid: file.fileNumber)] }
 
     /// Returns whether an uncommitted `TRUNCATE` assigned the file. Only another `TRUNCATE` can shorten such a file.
     func isUncommitted(_ file: RelationFile) -> Bool { uncommittedFiles.values.contains { $0.contains(file) } }
@@ -74,7 +74,7 @@ struct RelationMap {
         guard isAfterFork else { return }
         // The new primary might have assigned the same file number to another relation.
         files[file] = nil
-        newFiles[Key(database: file.database, number: file.number)] = "<file \(file.number)>"
+        newFiles[Key(database: file.database, oid: file.fileNumber)] = "<file \(file.fileNumber)>"
     }
 
     mutating func endTransaction(_ xid: UInt32) { (lastCreated[xid], uncommittedFiles[xid]) = (nil, nil) }
@@ -119,14 +119,14 @@ struct RelationMap {
         _ change: RowChange, of subject: UInt32?, in database: UInt32, by xid: UInt32
     ) -> CatalogChange? {
         let entry = change.new.flatMap { PgClassRow($0, format, database) }
-        if let entry, newFiles[Key(database: database, number: entry.file)] != nil {
-            newFiles[Key(database: database, number: entry.file)] =
+        if let entry, newFiles[Key(database: database, oid: entry.file)] != nil {
+            newFiles[Key(database: database, oid: entry.file)] =
                 entry.kind == "t" ? "" : entry.name.escapedForDisplay
         }
         guard let file = lastCreated.removeValue(forKey: xid), change.kind == .update,
             let writer = subject.flatMap({ writer($0, in: database) }), !writer.relation.isCatalog,
             file.database == database, file.tablespace == writer.relation.tablespace,
-            entry.map({ $0.file == file.number }) ?? true
+            entry.map({ $0.file == file.fileNumber }) ?? true
         else { return nil }
         files[file] = writer.relation.oid
         switch writer.relation.kind {

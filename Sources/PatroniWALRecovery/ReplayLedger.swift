@@ -3,7 +3,7 @@
 /// A summary of the spool entries of one transaction.
 struct TransactionSummary {
     struct Problem: Equatable {
-        var kind: Inexactness
+        var kind: ReplayObstacle
         var relation: UInt32
     }
 
@@ -46,7 +46,7 @@ struct ReplayLedger {
             if let xid = changedDefinitions[database], writer.dependsOnOtherObjects { return xid }
             // A replay does not check foreign keys, so it must skip changes to linked tables as well.
             for root in [writer.relation.root] + writer.relation.linkedRoots {
-                if let xid = changedTables[.init(database: database, number: root)] { return xid }
+                if let xid = changedTables[.init(database: database, oid: root)] { return xid }
             }
         }
         return nil
@@ -61,7 +61,7 @@ struct ReplayLedger {
         if summary.hasUnknownEffects || isPartial { unknownEffects[database] = unknownEffects[database] ?? xid }
         if summary.changesDefinitions { changedDefinitions[database] = changedDefinitions[database] ?? xid }
         for relation in summary.relations.compactMap({ map.writer($0, in: database)?.relation }) {
-            let key = CommittedRows.Table(database: database, number: relation.root)
+            let key = CommittedRows.Table(database: database, oid: relation.root)
             changedTables[key] = changedTables[key] ?? xid
         }
     }

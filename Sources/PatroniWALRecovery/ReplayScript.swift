@@ -5,10 +5,10 @@ import PatroniSupport
 
 /// An incremental renderer. Each method returns the next piece of the output.
 package protocol LossRenderer: Sendable {
-    mutating func begin(_ tail: LostTail) -> String
+    mutating func begin(_ divergedWAL: DivergedWAL) -> String
     mutating func render(_ event: LossEvent) -> String
     /// Ends the current tail. It also ends an interrupted transaction in a way that prevents it from being applied.
-    mutating func endTail() -> String
+    mutating func endDivergedWAL() -> String
     /// - Parameter gaps: All reasons why the output is incomplete.
     mutating func finish(gaps: [String]) -> String
 }
@@ -53,10 +53,10 @@ package struct ReplayScript: LossRenderer {
 
     package static func comment(_ text: String) -> String { "-- " + text.escapedForDisplay + "\n" }
 
-    package mutating func begin(_ tail: LostTail) -> String {
+    package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
         (setup, database) = ([], nil)
-        return Self.comment(tail.summary)
-            + Self.comment("\(tail.at.iso8601(separator: " ")), timeline \(tail.timeline) from \(tail.fork) on")
+        return Self.comment(divergedWAL.summary)
+            + Self.comment("\(divergedWAL.discardedAt.iso8601(separator: " ")), timeline \(divergedWAL.commonTimeline) from \(divergedWAL.forkLSN) on")
     }
 
     package mutating func render(_ event: LossEvent) -> String {
@@ -81,12 +81,12 @@ package struct ReplayScript: LossRenderer {
     private mutating func begin(_ transaction: LostTransaction) -> String {
         current = transaction
         let title =
-            transaction.number == 0
-            ? "sequences" : "transaction \(transaction.number), committed \(transaction.at.iso8601(separator: " "))"
+            transaction.transactionID == 0
+            ? "sequences" : "transaction \(transaction.transactionID), committed \(transaction.committedAt.iso8601(separator: " "))"
         guard transaction.isExact else {
             let place = transaction.database.isEmpty ? "" : ", database \"\(transaction.database)\""
             return "\n" + Self.comment(title + place)
-                + transaction.reasons.map { Self.comment("NOT EXACT: \($0)") }.joined()
+                + transaction.reasonsNotToExecute.map { Self.comment("NOT EXACT: \($0)") }.joined()
         }
         var text = ""
         // String comparison would equate names that differ only in their Unicode normalization.
@@ -96,7 +96,7 @@ package struct ReplayScript: LossRenderer {
             let lines = [ReplayText.connectCommand(transaction.database)] + setup
             text += "\n" + lines.map { $0 + "\n" }.joined() + Self.sessionOptions
         }
-        return text + "\n" + Self.comment(title) + "BEGIN;\n" + transaction.checks.map { $0 + "\n" }.joined()
+        return text + "\n" + Self.comment(title) + "BEGIN;\n" + transaction.schemaChecks.map { $0 + "\n" }.joined()
     }
 
     private mutating func abandonTransaction() -> String {
@@ -105,7 +105,7 @@ package struct ReplayScript: LossRenderer {
             + (transaction.isExact ? "ROLLBACK;\n" : "")
     }
 
-    package mutating func endTail() -> String { abandonTransaction() + "\n" }
+    package mutating func endDivergedWAL() -> String { abandonTransaction() + "\n" }
 
     package func finish(gaps: [String]) -> String {
         if gaps.isEmpty { return "" }
@@ -123,10 +123,10 @@ package struct LossJSON: LossRenderer {
 
     package init() {}
 
-    package mutating func begin(_ tail: LostTail) -> String {
+    package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
         (setup, problems, transactions) = ([], [], 0)
         tails += 1
-        return (tails == 1 ? "[" : ", ") + tail.json.text(.spaced).dropLast() + #", "changes": ["#
+        return (tails == 1 ? "[" : ", ") + divergedWAL.json.text(.spaced).dropLast() + #", "changes": ["#
     }
 
     package mutating func render(_ event: LossEvent) -> String {
@@ -154,11 +154,11 @@ package struct LossJSON: LossRenderer {
     /// header.
     private mutating func endTransaction(isWhole: Bool) -> String {
         guard var transaction = current.take() else { return "" }
-        if !isWhole { transaction.reasons.append("the rest of this transaction was not received") }
+        if !isWhole { transaction.reasonsNotToExecute.append("the rest of this transaction was not received") }
         return "], " + transaction.header.text(.spaced).dropFirst()
     }
 
-    package mutating func endTail() -> String {
+    package mutating func endDivergedWAL() -> String {
         let rest: JSONObject = [
             "setup": .array(setup.map(JSON.string)),
             "changes_problem": problems.isEmpty ? .null : .string(problems.joined(separator: "; ")),

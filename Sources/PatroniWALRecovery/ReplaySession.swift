@@ -17,7 +17,7 @@ enum ReplaySession {
 
     /// `byteasend` returns its argument, which turns the bytes into a value of any varlena type. Stored values can contain
     /// type OIDs, so the type must have the same OID as on the old primary.
-    private static let storedValue = [
+    private static let storedValueFunctions = [
         """
         CREATE OR REPLACE FUNCTION pg_temp.retype(bytea, anyelement) RETURNS anyelement LANGUAGE internal IMMUTABLE \
         AS 'byteasend';
@@ -31,7 +31,7 @@ enum ReplaySession {
 
     /// Frozen rows keep their `xmin`, which can appear to be far in the future after a wraparound. A concurrent transaction
     /// can have an ID in the near future.
-    private static func beforeFork(_ xid: UInt32) -> String {
+    private static func beforeForkFunction(_ xid: UInt32) -> String {
         """
         CREATE OR REPLACE FUNCTION pg_temp.before_fork(xid) RETURNS boolean LANGUAGE sql STABLE AS \
         $$SELECT age($1) NOT BETWEEN -10000000 AND age('\(xid)'::xid)$$;
@@ -40,7 +40,7 @@ enum ReplaySession {
 
     /// `patroni.replayed` lists the transactions of this replay, as in `,745,746,`. If it is unset, rows are not protected. If
     /// it is `force`, table definitions are not checked either.
-    private static let guards = [
+    private static let conflictCheckFunctions = [
         """
         CREATE OR REPLACE FUNCTION pg_temp.begin_replay() RETURNS void LANGUAGE plpgsql AS \
         $$DECLARE ids text := current_setting('patroni.replayed', true); BEGIN IF starts_with(ids, ',') THEN \
@@ -68,6 +68,6 @@ enum ReplaySession {
     static let beginTransaction = "SELECT pg_temp.begin_replay();"
 
     static func setup(forkXID: UInt32) -> [String] {
-        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeFork(forkXID)] + guards + storedValue
+        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeForkFunction(forkXID)] + conflictCheckFunctions + storedValueFunctions
     }
 }

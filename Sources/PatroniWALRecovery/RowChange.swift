@@ -40,7 +40,7 @@ struct RowChange {
         else { return nil }
         var parser = Parser(
             record: record, block: block, oldBlock: oldBlock, cache: cache,
-            main: ByteCursor(record.bytes, parts.main), data: ByteCursor(record.bytes, block.data))
+            main: ByteCursor(record.bytes, parts.mainData), data: ByteCursor(record.bytes, block.data))
         let changes: [RowChange]
         switch (record.resourceManager, record.info & 0x70) {
         case (WALRecord.ResourceManagerID.heap2, 0x50): changes = parser.multiInsert()

@@ -59,7 +59,7 @@ struct DatumCursor {
     private let origin: Int
     private let hasCompressionMethod: Bool
     private var position: Int
-    private var budget = RowValue.sizeLimit
+    private var remainingDecompressionBudget = RowValue.sizeLimit
     private var hasFailed = false
 
     init(_ bytes: [UInt8], origin: Int, position: Int? = nil, hasCompressionMethod: Bool = true) {
@@ -107,8 +107,8 @@ struct DatumCursor {
         if word & 3 == 0 { return take(Int(word >> 2), header: 4) }
         guard case .bytes(let compressed) = take(Int(word >> 2), header: 8) else { return .unreadable }
         let (size, method) = sizeAndMethod(header.next(UInt32.self))
-        guard size <= budget else { return .unreadable }
-        budget -= size
+        guard size <= remainingDecompressionBudget else { return .unreadable }
+        remainingDecompressionBudget -= size
         return ToastPointer.decompress(compressed[...], size: size, method: method).map(RowValue.bytes) ?? .unreadable
     }
 

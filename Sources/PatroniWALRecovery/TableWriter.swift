@@ -5,7 +5,7 @@ import PatroniWAL
 /// The SQL for one change. If the change is inexact, the text is only for display.
 struct ChangeText {
     var text: String
-    var problem: Inexactness?
+    var problem: ReplayObstacle?
 }
 
 struct TableWriter {
@@ -49,7 +49,7 @@ struct TableWriter {
     /// Whether DDL on other objects, such as types and functions, can change the result of the statements.
     var dependsOnOtherObjects: Bool { fields.contains { $0.column.isGenerated || $0.type?.isBuiltIn != true } }
 
-    private var tableProblem: Inexactness? {
+    private var tableProblem: ReplayObstacle? {
         if relation.kind != "r" || !relation.isHeap { return .notPlainTable }
         if !relation.isUnchanged || enums.contains(where: { $0.hasNewLabels == true }) { return .unprovenTable }
         return relation.firesOnReplica ? .replicaTrigger : nil
@@ -71,7 +71,7 @@ struct TableWriter {
         case .update: text = update(change, old: old, new: new, &problem)
         case .delete, .cancelInsert:
             let condition = condition(change, old: old, new: nil, &problem)
-            text = guarded("DELETE FROM \(target) WHERE \(condition)", isExact: problem == nil)
+            text = withRowCountCheck("DELETE FROM \(target) WHERE \(condition)", isExact: problem == nil)
         }
         let hasNewColumns = change.new?.columnCount ?? 0 > relation.columns.count
         return ChangeText(text: hasNewColumns ? text + " <added columns not available>" : text, problem: problem)
@@ -96,7 +96,7 @@ struct TableWriter {
         }
     }
 
-    private func expression(_ field: Field, in row: [RowValue], _ problem: inout Inexactness?) -> String {
+    private func expression(_ field: Field, in row: [RowValue], _ problem: inout ReplayObstacle?) -> String {
         switch row[field.index] {
         case .null: return "NULL"
         case .absent: return field.column.missingValue.map(SQLLiteral.quote) ?? "NULL"
@@ -107,7 +107,7 @@ struct TableWriter {
         return "<not available>"
     }
 
-    private func insert(_ new: [RowValue]?, _ problem: inout Inexactness?) -> String {
+    private func insert(_ new: [RowValue]?, _ problem: inout ReplayObstacle?) -> String {
         guard let new else {
             problem = problem ?? .newRowMissing
             return "INSERT INTO \(name) <not available>;"
@@ -120,7 +120,7 @@ struct TableWriter {
     }
 
     private func update(
-        _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout Inexactness?
+        _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout ReplayObstacle?
     ) -> String {
         guard let new else {
             problem = problem ?? .newRowMissing
@@ -140,11 +140,11 @@ struct TableWriter {
             assignments = field.map { ["\($0.name) = \($0.name)"] } ?? []
         }
         let condition = condition(change, old: old, new: new, &problem)
-        return guarded(
+        return withRowCountCheck(
             "UPDATE \(target) SET \(assignments.joined(separator: ", ")) WHERE \(condition)", isExact: problem == nil)
     }
 
-    private func guarded(_ statement: String, isExact: Bool) -> String {
+    private func withRowCountCheck(_ statement: String, isExact: Bool) -> String {
         guard isExact else { return statement + ";" }
         return "WITH changed AS (\t\(statement)\tRETURNING 1) SELECT pg_temp.expect_rows(1, count(*)) FROM changed;"
     }
@@ -160,7 +160,7 @@ struct TableWriter {
     /// Returns a condition that selects the old row by its key. Without a key, it selects one of the rows that are
     /// equal in every column.
     private func condition(
-        _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout Inexactness?
+        _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout ReplayObstacle?
     ) -> String {
         let unchanged = "pg_temp.unchanged(xmin)"
         let compared = fields.filter { !$0.column.isGenerated }
@@ -176,7 +176,7 @@ struct TableWriter {
                 guard field.type?.isBuiltIn == true else { return sameText([field], key, &problem) }
                 return "\(field.name) = \(expression(field, in: key, &problem))"
             }
-            var unreadable: Inexactness?
+            var unreadable: ReplayObstacle?
             let sameValues = mightBeLost ? old.map { sameText(compared, $0, &unreadable) } : nil
             guard let sameValues, unreadable == nil, sameValues.utf8.count <= 8192 else {
                 return (tests + [unchanged]).joined(separator: " AND ")
@@ -195,7 +195,7 @@ struct TableWriter {
     }
 
     /// Compares output text, because `=` is missing for some types and equates different values for others (1.0 and 1.00).
-    private func sameText(_ fields: [Field], _ row: [RowValue], _ problem: inout Inexactness?) -> String {
+    private func sameText(_ fields: [Field], _ row: [RowValue], _ problem: inout ReplayObstacle?) -> String {
         let values = fields.map { field in
             if field.type == nil { problem = problem ?? .unreadableValue }
             return "CAST(\(expression(field, in: row, &problem)) AS \(field.type?.name ?? "unknown"))"

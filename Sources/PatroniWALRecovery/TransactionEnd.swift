@@ -18,8 +18,8 @@ struct TransactionEnd {
 
     /// Returns nil for other kinds of record.
     init?(_ record: WALRecord, _ format: WALFormat) {
-        guard record.resourceManager == WALRecord.ResourceManagerID.transaction, let main = record.parts(format)?.main else { return nil }
-        xid = record.transaction
+        guard record.resourceManager == WALRecord.ResourceManagerID.transaction, let main = record.parts(format)?.mainData else { return nil }
+        xid = record.xid
         var cursor = ByteCursor(record.bytes, main)
         switch record.info & 0x70 {
         case 0x00, 0x30: kind = .committed
@@ -75,19 +75,19 @@ extension WALRecord {
 /// A snapshot of the running transactions, which PostgreSQL writes to the WAL every few seconds for its replicas.
 package struct RunningTransactions: Sendable, Hashable {
     /// The next transaction ID to be assigned.
-    package var next: UInt32
-    package var oldest: UInt32
-    var latestCompleted: UInt32
+    package var nextXID: UInt32
+    package var oldestRunningXID: UInt32
+    var latestCompletedXID: UInt32
 
     package init?(_ record: WALRecord, _ format: WALFormat) {
         guard record.resourceManager == WALRecord.ResourceManagerID.standby, record.info & 0xF0 == 0x10,
-            let main = record.parts(format)?.main
+            let main = record.parts(format)?.mainData
         else { return nil }
         var cursor = ByteCursor(record.bytes, main)
         cursor.skip(12)
-        next = cursor.next(UInt32.self)
-        oldest = cursor.next(UInt32.self)
-        latestCompleted = cursor.next(UInt32.self)
+        nextXID = cursor.next(UInt32.self)
+        oldestRunningXID = cursor.next(UInt32.self)
+        latestCompletedXID = cursor.next(UInt32.self)
         if cursor.hasOverrun { return nil }
     }
 

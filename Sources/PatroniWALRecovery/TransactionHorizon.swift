@@ -13,10 +13,10 @@ struct TransactionHorizon {
     mutating func observe(_ record: WALRecord, _ format: WALFormat, fork: LSN) {
         let running = RunningTransactions(record, format)
         let afterShutdown = record.nextXIDAtShutdown(format)
-        firstCovered = firstCovered ?? running?.next ?? afterShutdown
+        firstCovered = firstCovered ?? running?.nextXID ?? afterShutdown
         guard record.start < fork else { return }
-        if record.transaction != 0 { raiseForkXID(to: record.transaction &+ 1) }
-        if let next = running.map({ $0.latestCompleted &+ 1 }) ?? afterShutdown { raiseForkXID(to: next) }
+        if record.xid != 0 { raiseForkXID(to: record.xid &+ 1) }
+        if let next = running.map({ $0.latestCompletedXID &+ 1 }) ?? afterShutdown { raiseForkXID(to: next) }
     }
 
     /// Returns whether every record of the transaction was observed, provided that the WAL had no gap.
@@ -33,7 +33,7 @@ extension WALRecord {
 
     /// The position of `nextXid` in a checkpoint record is the same from PostgreSQL 13 to 18.
     fileprivate func nextXIDAtShutdown(_ format: WALFormat) -> UInt32? {
-        guard isShutdownCheckpoint, format.version <= 18, let main = parts(format)?.main else { return nil }
+        guard isShutdownCheckpoint, format.version <= 18, let main = parts(format)?.mainData else { return nil }
         var cursor = ByteCursor(bytes, main)
         cursor.skip(24)
         let next = cursor.next(UInt32.self)

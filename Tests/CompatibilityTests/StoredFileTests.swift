@@ -33,7 +33,7 @@ import Testing
 
     @Test(arguments: ["1e52079b", "647a002b"]) func `the record of kept WAL`(_ commit: String) throws {
         let stored = try JSON.parse(try Fixture("\(commit)/lost.json").text())
-        let tail = try #require(LostTail(json: stored))
+        let tail = try #require(DivergedWAL(json: stored))
         #expect(stored.paths(missingFrom: .object(tail.json)) == [])
     }
 

@@ -90,8 +90,8 @@ extension IntegrationTests {
                 #expect(log.contains("pg_rewind"), "rejoined without pg_rewind")
                 if Lab.isOverridden { return }
                 let lost = try JSON.parse(try await old.control("lost -f json").output).array ?? []
-                let tail = try #require(lost.compactMap { LostTail(json: $0) }.last { $0.member.text == old.name })
-                #expect(tail.loss?.transactions == 1)
+                let tail = try #require(lost.compactMap { DivergedWAL(json: $0) }.last { $0.member.text == old.name })
+                #expect(tail.loss?.transactionCount == 1)
                 #expect(tail.loss?.tables.map(\.table) == ["public.rows"])
                 #expect(tail.problems == [])
             }

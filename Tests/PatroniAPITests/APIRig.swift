@@ -59,7 +59,7 @@ final class NotingBackend: APIBackend {
     }
     private func note(_ call: String) { change { $0.calls.append(call) } }
 
-    func handle(_ notice: CitusNotice) async {
+    func handle(_ notice: CitusWorkerNotification) async {
         note("citus \(notice.kind.rawValue) of \(notice.leader) in group \(notice.group)")
     }
 
@@ -102,10 +102,10 @@ final class NotingBackend: APIBackend {
     }
 
     func reload() { note("reload") }
-    func losses() async -> [LostTail] { notes.withLock { $0.lost.map(\.tail) } }
+    func divergedWALRecords() async -> [DivergedWAL] { notes.withLock { $0.lost.map(\.divergedWAL) } }
     func lostChanges() async -> [LostChanges] { notes.withLock { $0.lost } }
 
-    func page(_ path: String, of member: Member) async -> JSON? { nil }
+    func fetchJSON(_ path: String, from member: Member) async -> JSON? { nil }
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
         if kind == .commit { note("write") } else { change { $0.looks += 1 } }
         return notes.withLock { $0.writes }
@@ -133,7 +133,7 @@ final class NotingBackend: APIBackend {
     }
 
     private static func words(_ request: RestartRequest) -> String {
-        "role=\(request.role?.rawValue ?? "-") older=\(request.olderThan.map { String($0) } ?? "-") "
+        "role=\(request.role?.rawValue ?? "-") older=\(request.onlyIfVersionBelow.map { String($0) } ?? "-") "
             + "pending=\(request.onlyIfPending.map { "\($0)" } ?? "-") timeout=\(request.timeout.map { "\($0.wholeSeconds)" } ?? "-")"
     }
 
@@ -172,8 +172,8 @@ final class APIRig: Sendable {
     init(_ snapshot: StatusSnapshot, _ change: (inout RestAPISettings) -> Void = { _ in }) async throws {
         var snapshot = snapshot
         let now = SystemTime().now
-        snapshot.serverSeen = now
-        snapshot.nextCycle = now + .seconds(600)
+        snapshot.serverObservedAt = now
+        snapshot.nextCycleDueAt = now + .seconds(600)
         if snapshot.leaderUntil != nil { snapshot.leaderUntil = now + .seconds(600) }
         status = StatusHolder(snapshot)
         backend = NotingBackend(status)

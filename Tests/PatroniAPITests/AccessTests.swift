@@ -43,13 +43,13 @@ import Testing
     }
 
     @Test func `rows' values are for those who show who they are`() async throws {
-        var tail = LostTail(member: "p0", at: WallTime(secondsSince1970: 0), timeline: Timeline(1), fork: LSN(99))
-        tail.loss = Loss()
-        let lost = LostChanges(tail, [LostTransaction(number: 7, at: tail.at)], problem: nil)
+        var tail = DivergedWAL(member: "p0", discardedAt: WallTime(secondsSince1970: 0), commonTimeline: Timeline(1), forkLSN: LSN(99))
+        tail.loss = LossSummary()
+        let lost = LostChanges(tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], problem: nil)
         try await withAPI { rig in
             rig.backend.change { $0.lost = [lost] }
             let open = try await rig.send(.get, "/lost")
-            #expect(try JSON.parse(open.body)["lost"]?.array?.compactMap { LostTail(json: $0) } == [tail])
+            #expect(try JSON.parse(open.body)["lost"]?.array?.compactMap { DivergedWAL(json: $0) } == [tail])
             #expect(try await rig.send(.get, "/lost?changes").status == 403)
         }
         try await withAPI(.primary(), { $0.credentials = Credentials(username: "u", password: "p") }) { rig in

@@ -15,11 +15,11 @@ import Testing
 
 @Suite("REST API: Citus", .fewAtATime) struct CitusNoticeTests {
     @Test func `a notice has Patroni's words, and is answered with OK whatever it says`() async throws {
-        let notice = CitusNotice(.beforeDemote, group: 2, leader: "w", timeout: .seconds(30), cooldown: .seconds(10))
+        let notice = CitusWorkerNotification(.beforeDemote, group: 2, leader: "w", timeout: .seconds(30), cooldown: .seconds(10))
         #expect(
             notice.json.text(.spaced)
                 == #"{"type": "before_demote", "group": 2, "leader": "w", "timeout": 30, "cooldown": 10}"#)
-        #expect(CitusNotice(body: notice.json) == notice)
+        #expect(CitusWorkerNotification(body: notice.json) == notice)
         try await withAPI { rig in
             for path in ["/citus", "/mpp"] {
                 let answer = try await rig.ask(.post, path, notice.json.text())

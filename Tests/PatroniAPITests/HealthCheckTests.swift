@@ -40,11 +40,11 @@ enum Who: String, CaseIterable {
             }
         case .standbyLeader:
             .replica {
-                $0.settings.standbyCluster = RemoteSource(["host": "elsewhere"])
+                $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"])
                 $0.role = .standbyLeader
                 $0.leaderUntil = noon + .seconds(10)
             }
-        case .standbyClusterReplica: .replica { $0.settings.standbyCluster = RemoteSource(["host": "elsewhere"]) }
+        case .standbyClusterReplica: .replica { $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
         case .unbalanced: .replica { $0.tags.values["noloadbalance"] = true }
         case .stopped:
             .replica {
@@ -214,7 +214,7 @@ enum Who: String, CaseIterable {
 
 @Suite("Probes") struct ProbeTests {
     private func alive(_ snapshot: StatusSnapshot, after seconds: Int64) -> Bool {
-        HealthCheck(snapshot, now: noon + .seconds(seconds)).isAlive
+        HealthCheck(snapshot, now: noon + .seconds(seconds)).isLoopAlive
     }
 
     @Test func `liveness allows ttl on a running primary and twice as much elsewhere`() {
@@ -250,7 +250,7 @@ enum Who: String, CaseIterable {
             #expect(HealthCheck(failed, now: noon).notReadyReason()?.contains(state.rawValue) == true)
         }
         // It holds the key, but says nothing: the lease is good for longer than the last answer.
-        let hung = StatusSnapshot.primary { $0.leaderUntil = $0.serverSeen + .seconds(1000) }
+        let hung = StatusSnapshot.primary { $0.leaderUntil = $0.serverObservedAt + .seconds(1000) }
         #expect(ready(hung))
         #expect(!ready(hung, after: 100))
     }
@@ -268,7 +268,7 @@ enum Who: String, CaseIterable {
         #expect(!ready(.replica { $0.cluster = nil }))
         let inFailsafe = StatusSnapshot.replica {
             $0.cluster = nil
-            $0.failsafeUntil = $0.serverSeen + .seconds(100)
+            $0.failsafeUntil = $0.serverObservedAt + .seconds(100)
         }
         #expect(ready(inFailsafe))
         let withNews = StatusSnapshot.replica {

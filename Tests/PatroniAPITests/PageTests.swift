@@ -43,16 +43,16 @@ import Testing
         let snapshot = StatusSnapshot.primary {
             $0.dcsLastSeen = 1_795_237_041
             $0.scheduledRestart = ScheduledRestart(
-                at: ScheduledTime(wallTime("2031-01-01T12:00:00.5+02:00"), offset: 7200),
-                request: RestartRequest(onlyIfPending: true, timeout: .seconds(60)), postmasterStart: nil)
+                at: ScheduledTime(wallTime("2031-01-01T12:00:00.5+02:00"), utcOffsetSeconds: 7200),
+                request: RestartRequest(onlyIfPending: true, timeout: .seconds(60)), postmasterStartTime: nil)
         }
         #expect(page(snapshot) == Golden.scheduledRestartStatus)
     }
 
     @Test func `conditions of a scheduled restart are repeated as they were given (API-086)`() {
-        let request = RestartRequest(role: .replica, olderThan: 160_000, onlyIfPending: false, timeout: .seconds(60))
+        let request = RestartRequest(role: .replica, onlyIfVersionBelow: 160_000, onlyIfPending: false, timeout: .seconds(60))
         let restart = ScheduledRestart(
-            at: ScheduledTime(wallTime("2033-05-18T03:33:20Z")), request: request, postmasterStart: nil)
+            at: ScheduledTime(wallTime("2033-05-18T03:33:20Z")), request: request, postmasterStartTime: nil)
         let text = #"{"schedule":"2033-05-18T03:33:20+00:00","role":"replica","postgres_version":"16.0","timeout":60,"#
         #expect(restart.json.text() == text + #""restart_pending":false}"#)
     }
@@ -76,7 +76,7 @@ import Testing
             $0.server = .stopped
             $0.role = .demoted
             $0.cluster = nil
-            $0.failsafeUntil = $0.serverSeen + .seconds(100)
+            $0.failsafeUntil = $0.serverObservedAt + .seconds(100)
             $0.tags = Tags()
             $0.systemIdentifier = nil
             $0.hasWatchdogFailed = true
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test func `what program it is stands beside what Patroni says of itself`() {
-        let text = page(.primary { $0.program = ProgramVersion(build: "7.abc") })
+        let text = page(.primary { $0.programVersion = ProgramVersion(build: "7.abc") })
         #expect(text.contains(#""patroni": {"version": "4.1.5", "scope": "batman", "name": "p0"}"#), "\(text)")
         #expect(
             text.hasSuffix(#""program": {"name": "patroni-swift", "version": "4.1.5+7", "commit": "abc"}}"#), "\(text)")
@@ -255,8 +255,8 @@ import Testing
             cluster.sync = SyncState(leader: "p0", quorum: 0, standbys: ["p1"])
             for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
             $0.cluster = cluster
-            $0.sealing.takeovers = 3
-            $0.sealing.suspensions = 2
+            $0.sealedFailoverCounts.takeovers = 3
+            $0.sealedFailoverCounts.suspensions = 2
         }
         func value(_ name: String) -> String? {
             let lines = Metrics.text(snapshot, now: noon).split(separator: "\n")

@@ -20,7 +20,7 @@ import Testing
     @Test(arguments: ["primary", "replica"])
     func `every GET route returns the recorded body`(_ role: String) async throws {
         let log = try WhyTests.log()
-        let tail = try #require(LostTail(json: try JSON.parse(try Fixture("647a002b/lost.json").text())))
+        let tail = try #require(DivergedWAL(json: try JSON.parse(try Fixture("647a002b/lost.json").text())))
         try await withAPI(role == "primary" ? .primary() : .replica()) { api in
             api.backend.change { notes in
                 notes.cluster = .success(threeMembers())
@@ -30,9 +30,9 @@ import Testing
                     return
                 }
                 for event in [FlightEntry.Event.requested(.promote), .ended(.promote, .failed("why"), took: .zero)] {
-                    notes.flight.record(FlightEntry(at: tail.at, member: "p0", event: event))
+                    notes.flight.record(FlightEntry(at: tail.discardedAt, member: "p0", event: event))
                 }
-                notes.writes = WriteReport(.readOnly("default_transaction_read_only"), at: tail.at, commitLevel: "on")
+                notes.writes = WriteReport(.readOnly("default_transaction_read_only"), at: tail.discardedAt, commitLevel: "on")
                 notes.lost = [LostChanges(tail, [], problem: nil)]
             }
             var text = ""

@@ -27,13 +27,13 @@ extension StatusSnapshot {
     /// `p0`, the leader, as it was when Patroni 4.1.5 wrote the golden texts.
     static func primary(_ change: (inout StatusSnapshot) -> Void = { _ in }) -> StatusSnapshot {
         var snapshot = StatusSnapshot(
-            name: "p0", scope: "batman", version: "4.1.5", state: .running, role: .primary,
+            name: "p0", scope: "batman", patroniVersion: "4.1.5", state: .running, role: .primary,
             server: .running(
                 RunningServer(
                     recovery: .primary(position: LSN(50_615_896)), timeline: Timeline(1), version: 150018,
                     postmasterStart: wallTime("2026-11-21 04:55:23.273307+00:00"))),
-            serverSeen: noon, systemIdentifier: SystemIdentifier("7710483870606236206"), cluster: batman(),
-            dcsLastSeen: 1_795_237_023, tags: batmanTags, leaderUntil: noon + .seconds(20), nextCycle: noon + .seconds(5)
+            serverObservedAt: noon, systemIdentifier: SystemIdentifier("7710483870606236206"), cluster: batman(),
+            dcsLastSeen: 1_795_237_023, tags: batmanTags, leaderUntil: noon + .seconds(20), nextCycleDueAt: noon + .seconds(5)
         )
         snapshot.walSenders = [
             WalSender(
@@ -47,9 +47,9 @@ extension StatusSnapshot {
     /// `p1`, streaming from `p0`.
     static func replica(_ change: (inout StatusSnapshot) -> Void = { _ in }) -> StatusSnapshot {
         var snapshot = StatusSnapshot(
-            name: "p1", scope: "batman", version: "4.1.5", state: .running, role: .replica,
-            server: .stopped, serverSeen: noon, systemIdentifier: SystemIdentifier("7710483870606236206"),
-            cluster: batman(), dcsLastSeen: 1_795_237_024, tags: batmanTags, nextCycle: noon + .seconds(5))
+            name: "p1", scope: "batman", patroniVersion: "4.1.5", state: .running, role: .replica,
+            server: .stopped, serverObservedAt: noon, systemIdentifier: SystemIdentifier("7710483870606236206"),
+            cluster: batman(), dcsLastSeen: 1_795_237_024, tags: batmanTags, nextCycleDueAt: noon + .seconds(5))
         snapshot.standby { _ in }
         change(&snapshot)
         return snapshot

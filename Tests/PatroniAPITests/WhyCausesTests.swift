@@ -15,13 +15,13 @@ import Testing
     {
         var snapshot = StatusSnapshot.replica()
         (snapshot.state, snapshot.server, snapshot.conditions) = (state, .stopped, conditions)
-        let (now, wallTime) = (snapshot.serverSeen, WallTime(secondsSince1970: 0))
-        var memory = RuleMemory()
+        let (now, wallTime) = (snapshot.serverObservedAt, WallTime(secondsSince1970: 0))
+        var memory = RuleState()
         memory.recordJobEnd(job, outcome, at: now, settings: ClusterSettings())
         let observation = Observation(
             now: now, wallTime: wallTime, me: "p1", dcs: .cluster(Cluster()), directory: .empty, server: .stopped)
         var log = FlightLog()
-        _ = log.record(CycleRecord(observation: observation, memory: memory, steps: []), role: .replica)
+        _ = log.record(CycleRecord(observation: observation, ruleState: memory, steps: []), role: .replica)
         return WhyPage(snapshot: snapshot, log: log, now: wallTime).json
     }
 
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test func `a postponed rewind has a reason`() {
-        let conditions = ServerConditions(fullVolume: "/data", rewindObstacle: "the volume is full")
+        let conditions = ServerConditions(directoryOnFullVolume: "/data", rewindObstacle: "the volume is full")
         let page = page(.stopped, after: .rewind(from: "p0"), .cancelled, conditions)
         #expect(page["trouble"] == "could not run pg_rewind: the volume is full")
         #expect(page["full_volume"] == "/data")

@@ -25,8 +25,8 @@ import Testing
             wallTime: WallTime(secondsSince1970: 1_795_262_400 + Int64(second)), me: "p1", dcs: .cluster(cluster),
             directory: .initialized(ControlData(systemIdentifier: identifier, state: .inArchiveRecovery)),
             server: .running(standby))
-        var turn = Cycle(now, RuleMemory())
-        var record = CycleRecord(observation: now, memory: RuleMemory(), steps: [])
+        var turn = DecisionCycle(now, RuleState())
+        var record = CycleRecord(observation: now, ruleState: RuleState(), steps: [])
         let first = turn.next()
         record.steps.append(.init(verdict: first, result: .upstream(.upToDate), began: now.now))
         turn.record(.upstream(.upToDate))

@@ -31,7 +31,7 @@ private final class HeardNodes: CitusNodeTable {
     func reconcile(_ wanted: [CitusTopology], seen: Moment) async {
         hear(wanted.map { "\($0.group): \($0.primary) + \($0.secondaries)" }.joined(separator: "; "))
     }
-    func handle(_ notice: CitusNotice, _ wanted: CitusTopology) async {
+    func handle(_ notice: CitusWorkerNotification, _ wanted: CitusTopology) async {
         hear("\(notice.kind.rawValue) \(wanted.primary)")
     }
     func reset() async { hear("forget") }
@@ -94,8 +94,8 @@ private final class HeardNodes: CitusNodeTable {
         let nodes = HeardNodes()
         let groups = Groups { [0: try await rig.cluster(), 1: Self.worker("w0")] }
         let alpha = try await rig.member("alpha", citus: CitusDependencies(group: 0, groups: groups, nodes: nodes))
-        func notice(_ leader: MemberName) -> CitusNotice {
-            CitusNotice(.beforeDemote, group: 1, leader: leader, timeout: .seconds(30), cooldown: .seconds(10))
+        func notice(_ leader: MemberName) -> CitusWorkerNotification {
+            CitusWorkerNotification(.beforeDemote, group: 1, leader: leader, timeout: .seconds(30), cooldown: .seconds(10))
         }
         await alpha.agent.handleCitusNotice(notice("w0"))
         #expect(nodes.heard.isEmpty)

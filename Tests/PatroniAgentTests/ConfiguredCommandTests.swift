@@ -22,7 +22,7 @@ import Testing
             "scope": "demo", "name": "one", "restapi": ["listen": "127.0.0.1:2"], "embedded": ["path": "/nowhere/dcs"],
             "postgresql": .object(section), "bootstrap": .object(bootstrap),
         ])
-        return ConfiguredCommand.findings(local, standby: RemoteSource(standby), isBootstrapped: isBootstrapped)
+        return ConfiguredCommand.findings(local, standby: StandbyClusterSource(standby), isBootstrapped: isBootstrapped)
     }
 
     @Test func `every missing command is reported with its setting`() throws {

@@ -54,7 +54,7 @@ import Testing
 
     @Test func `whoever validates it finds nothing but the store that isn't named yet`() async throws {
         var draft = ConfigurationDraft(
-            host: "db1", address: "10.0.0.1", programs: BinDirectoryLocator.installedDirectory() ?? "")
+            host: "db1", address: "10.0.0.1", binaries: BinDirectoryLocator.installedDirectory() ?? "")
         draft.apply(["etcd3": ["url": "http://10.0.0.1:2379"]])
         let check = ConfigurationCheck(ignoresListenPorts: true, timeout: .milliseconds(1))
         #expect(await check.errors(in: try tree(draft.text)) == [])

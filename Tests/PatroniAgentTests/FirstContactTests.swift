@@ -42,12 +42,12 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
         for _ in 1...3 { _ = await alpha.probe.runCycle() }
-        guard case .held(let end) = await alpha.probe.lease.claim else { throw RigFailure(text: "no lease") }
+        guard case .held(let end) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "no lease") }
         try await waitForNote(rig, alpha) { $0.until == end }
         alpha.store.line = .silent
         let next = await successor(of: alpha, in: rig)
         #expect(try await next.connect())
-        #expect(await AgentProbe(next).lease.claim == .held(until: end))
+        #expect(await AgentProbe(next).lease.currentLease == .held(until: end))
         try await running(next) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
             let stopped = try #require(await alpha.server.primaryUntil)
@@ -67,7 +67,7 @@ import Testing
         await alpha.server.place(.primary, control: .inProduction)
         alpha.store.line = .silent
         #expect(try await alpha.agent.connect())
-        #expect(await alpha.probe.lease.claim == .none)
+        #expect(await alpha.probe.lease.currentLease == .none)
         try await running(alpha.agent) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
         }

@@ -12,10 +12,10 @@ import Testing
 
 /// Remembers what it was told last.
 final class HeardGuard: LeaseGuard {
-    let obstacle: String?
+    let promotionObstacle: String?
     private let last = Mutex<Moment?>(nil)
 
-    init(obstacle: String? = nil) { self.obstacle = obstacle }
+    init(promotionObstacle: String? = nil) { self.promotionObstacle = promotionObstacle }
 
     var limit: Moment? { last.withLock { $0 } }
     func allowWrites(until end: Moment?) { last.withLock { $0 = end } }
@@ -23,7 +23,7 @@ final class HeardGuard: LeaseGuard {
     func setWatchdogDeadline(_ end: Moment?) {}
     func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
-    var failureReason: String? { nil }
+    var stepDownReason: String? { nil }
     var summary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
@@ -63,7 +63,7 @@ final class HeardGuard: LeaseGuard {
 
     @Test func `without the guard that is required nobody is promoted`() async throws {
         let rig = try await Rig()
-        let beta = try await rig.member("beta", leaseGuard: HeardGuard(obstacle: "there is none"))
+        let beta = try await rig.member("beta", leaseGuard: HeardGuard(promotionObstacle: "there is none"))
         let alpha = try await rig.member("alpha")
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)

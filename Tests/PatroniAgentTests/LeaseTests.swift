@@ -12,7 +12,7 @@ import Testing
 
 @Suite(.fewAtATime) struct LeaseTests {
     private func until(_ member: RigMember) async -> Moment? {
-        if case .held(let until) = await member.probe.lease.claim { until } else { nil }
+        if case .held(let until) = await member.probe.lease.currentLease { until } else { nil }
     }
 
     @Test func `it counts from before the request, however long the answer takes`() async throws {
@@ -67,7 +67,7 @@ import Testing
         alpha.store.line = .healthy
         #expect(await alpha.probe.releaseLock().isWritten)
         #expect(await renewal == .leaderLock(.renewLeaderLock, .lostTo(nil), .none))
-        #expect(await alpha.probe.lease.claim == .none)
+        #expect(await alpha.probe.lease.currentLease == .none)
         #expect(try await rig.leader == nil)
         #expect(alpha.status.current.leaderUntil == nil)
         await alpha.store.close()

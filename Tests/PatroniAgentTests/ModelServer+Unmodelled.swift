@@ -10,7 +10,7 @@ extension ModelServer {
     func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
     func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
-    func rewind(from remote: RemoteSource) async -> RewindOutcome { .postponed("there is no remote cluster") }
+    func rewind(from remote: StandbyClusterSource) async -> RewindOutcome { .postponed("there is no remote cluster") }
     func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func hasRunningProcesses() async -> Bool { false }
@@ -25,7 +25,7 @@ extension ModelServer {
     // MARK: lost WAL
 
     func preserveLostWAL(comparedWith leader: Upstream) async {}
-    func losses(by deadline: Moment) async -> [LostTail] { [] }
+    func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] { [] }
     func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
 
     // MARK: major upgrades

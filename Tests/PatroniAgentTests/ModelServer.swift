@@ -81,7 +81,7 @@ actor ModelServer: AllServerCapabilities {
     enum Kind: Sendable { case stopped, primary, standby }
 
     nonisolated let name: MemberName
-    nonisolated let exits: AsyncStream<Void>
+    nonisolated let changeEvents: AsyncStream<Void>
     private let exited: AsyncStream<Void>.Continuation
     private let world: World
     private let time = FastTime()
@@ -107,7 +107,7 @@ actor ModelServer: AllServerCapabilities {
     init(_ name: MemberName, _ world: World) {
         self.name = name
         self.world = world
-        (exits, exited) = AsyncStream.makeStream()
+        (changeEvents, exited) = AsyncStream.makeStream()
         world.add(self)
     }
 
@@ -215,7 +215,7 @@ actor ModelServer: AllServerCapabilities {
 
     func removeDataDirectory() async throws(JobFailure) { control = nil }
 
-    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
+    func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         did.append("start")
         let end = time.now + troubles.startTakes
         while time.now < end {
@@ -225,7 +225,7 @@ actor ModelServer: AllServerCapabilities {
         }
         if troubles.startFails { throw JobFailure("it does not start") }
         let isPrimary = if case .primary = start { true } else { false }
-        if let refusal = JobToken.current.refusal(at: time.now, asPrimary: isPrimary) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: isPrimary) { throw JobFailure(refusal) }
         switch start {
         case .primary: become(.primary)
         case .standby(let upstream):
@@ -237,7 +237,7 @@ actor ModelServer: AllServerCapabilities {
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         guard kind != .stopped else { return }
-        if let refusal = JobToken.current.refusal(at: time.now) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         did.append("stop \(mode.rawValue)")
         if mode == .fast { try await stopFast(by: deadline) }
         if kind != .stopped, control != .shutDown { control = kind == .primary ? .inProduction : .shutDownInRecovery }
@@ -278,11 +278,11 @@ actor ModelServer: AllServerCapabilities {
         _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard kind == .standby else { throw JobFailure("not running") }
-        if let refusal = JobToken.current.refusal(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
         did.append("promote")
         await onSignalled()
         if troubles.promotionHangs { throw JobFailure("PostgreSQL was not promoted in time, and goes on") }
-        timeline = claim.new.rawValue
+        timeline = claim.newTimeline.rawValue
         become(.primary)
     }
 
@@ -301,11 +301,11 @@ actor ModelServer: AllServerCapabilities {
         if case .remote = upstream { followsRemote = true } else { followsRemote = false }
     }
     func wakeReceiver() async {}
-    func clone(from remote: RemoteSource) async throws(JobFailure) {
+    func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         did.append("clone from \(remote.hosts ?? "")")
         control = .inArchiveRecovery
     }
-    func divergence(from remote: RemoteSource) async -> Divergence { .none }
+    func divergence(from remote: StandbyClusterSource) async -> Divergence { .none }
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
@@ -347,8 +347,8 @@ struct ModelPeers: PeerClient {
         await world.agent(member.name)?.handleHeartbeat(from: leader, version: version)
     }
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
-    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
-    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
+    func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
+    func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool {
         // The promotion does not wait for its notice.
         let kind = notice.kind == .beforePromote ? nil : await world[notice.leader]?.kind
         let state = kind == .primary ? ", a primary" : ""
@@ -385,7 +385,7 @@ final class HeardCallbacks: RoleCallbacks {
     func didRestart(as role: MemberRole) async { hear("on_restart", role) }
     func didReload(as role: MemberRole) async { hear("on_reload", role) }
     func didChangeRole(to role: MemberRole) async { hear("on_role_change", role) }
-    func drain() async {}
+    func waitForCallbacks() async {}
 
     private let script = Mutex<(@Sendable () async -> String?)?>(nil)
     /// What stands in `pre_promote`: returns why not.

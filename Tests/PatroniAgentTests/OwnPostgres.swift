@@ -29,9 +29,9 @@ struct OwnPostgres {
         directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         if geteuid() == 0, let user = SystemUser.named("postgres") { _ = chown(directory, user.id, gid_t.max) }
         let installed = InstalledServer.folder
-        var programs = PostgresPrograms(binDirectory: try FilePath(Self.slowPrograms(installed, directory + "/bin")))
+        var programs = PostgresBinaries(binDirectory: try FilePath(Self.slowPrograms(installed, directory + "/bin")))
         if geteuid() == 0 {
-            programs.prefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
+            programs.commandPrefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
         }
         let port = try #require(SystemInfo.freePort())
         let text = """
@@ -58,7 +58,7 @@ struct OwnPostgres {
         settings = keeper.local.postgres
         database = await DatabaseFactory.make(
             BaseComponents(
-                keeper.local, cluster: keeper.cluster, time: SystemTime(), logger: logger, programs: programs))
+                keeper.local, cluster: keeper.cluster, time: SystemTime(), logger: logger, binaries: programs))
     }
 
     /// PostgreSQL's programs, with a postmaster that takes two seconds to start: time enough to call it off.

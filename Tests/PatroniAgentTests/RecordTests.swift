@@ -98,9 +98,9 @@ final class HeardRecord: FlightRecording {
         let now = Observation(
             now: Moment(nanoseconds: 0), wallTime: WallTime(secondsSince1970: 1_795_262_400), me: "beta",
             dcs: .unreachable(DCSError(.unreachable, "no answer")), directory: .empty, server: .stopped)
-        var turn = Cycle(now, RuleMemory())
+        var turn = DecisionCycle(now, RuleState())
         let record = CycleRecord(
-            observation: now, memory: RuleMemory(), steps: [.init(verdict: turn.next(), began: now.now)])
+            observation: now, ruleState: RuleState(), steps: [.init(verdict: turn.next(), began: now.now)])
         line = try FlightEntry(at: now.wallTime, member: "beta", event: .cycle(record)).line()
     }
 
@@ -133,7 +133,7 @@ final class HeardRecord: FlightRecording {
 
     @Test func `another decision is told with both rules`() throws {
         var turn = try #require(try FlightEntry(line: line).cycle)
-        turn.memory.role = .primary
+        turn.ruleState.role = .primary
         turn.observation.server = .unresponsive("gone")
         let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).line()
         let found = replay(line + "\n" + other + "\n")

@@ -68,7 +68,7 @@ import Testing
         let standby = await eventually(lab.database) { $0.refusal != nil }
         #expect(standby.running?.standby != nil)
         #expect(try #require(standby.running).position > position)
-        let claim = TimelineClaim(own: Timeline(1), in: nil, wasStandbyCluster: false)
+        let claim = TimelineClaim(currentTimeline: Timeline(1), in: nil, wasStandbyCluster: false)
         try await lab.database.server.postmaster.promote(claim, by: time.now + .seconds(60)) {}
         let promoted = await look(lab.database)
         #expect(promoted.isPrimary && promoted.refusal != nil)

@@ -38,7 +38,7 @@ import Testing
             let promotion = Task { [soon] in
                 await JobToken.$current.withValue(permission) {
                     _ = try? await lab.database.server.postmaster.promote(
-                        TimelineClaim(own: Timeline(1), in: nil), by: soon
+                        TimelineClaim(currentTimeline: Timeline(1), in: nil), by: soon
                     ) {
                         permission.cancel()
                         withUnsafeCurrentTask { $0?.cancel() }

@@ -20,10 +20,10 @@ import Testing
         #expect(try await rig.leader == "alpha")
         await alpha.server.trouble { $0.looksHang = true }
         for _ in 1...2 {
-            guard case .held(let before) = await alpha.probe.lease.claim else { throw RigFailure(text: "no key") }
+            guard case .held(let before) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "no key") }
             _ = await alpha.probe.runCycle()
             guard case .unresponsive = await alpha.probe.serverStatus else { throw RigFailure(text: "it answered") }
-            guard case .held(let end) = await alpha.probe.lease.claim else { throw RigFailure(text: "the key is lost") }
+            guard case .held(let end) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "the key is lost") }
             #expect(end > before)
         }
         await alpha.server.trouble { $0.looksHang = false }

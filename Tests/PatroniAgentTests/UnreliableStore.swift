@@ -54,7 +54,7 @@ final class UnreliableStore: DCSClient {
             return lost
         case .isOvertaken(let history):
             if isLeader {
-                let last = try? await store.readNewest(by: deadline).history
+                let last = try? await store.readLatestCluster(by: deadline).history
                 _ = await store.writeHistory(history, over: last, by: deadline)
                 line = .healthy
             }
@@ -71,7 +71,7 @@ final class UnreliableStore: DCSClient {
         await through(deadline, lost: .unknown(noAnswer), work)
     }
 
-    var kind: String { store.kind }
+    var dcsType: String { store.dcsType }
     var capabilities: DCSCapabilities { store.capabilities }
     var changes: AsyncStream<DCSChange> { store.changes }
 
@@ -83,7 +83,7 @@ final class UnreliableStore: DCSClient {
         }
         return try result.get()
     }
-    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster { try await readCluster(by: deadline) }
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster { try await readCluster(by: deadline) }
     func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) { await store.acquireLeader(by: deadline) }
     }
@@ -128,7 +128,7 @@ final class UnreliableStore: DCSClient {
         await write(deadline) { await store.writeHistory(history, over: last, by: deadline) }
     }
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(kind) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
     }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await write(deadline) { await store.writeFailsafe(members, by: deadline) }

@@ -36,15 +36,15 @@ private struct Leashed: LeaseGuard {
     /// If nil, the settings of the agent apply.
     let settings: WatchdogSettings?
 
-    var obstacle: String? { get async { await dog.obstacle } }
-    var failureReason: String? { dog.defect }
+    var promotionObstacle: String? { get async { await dog.activationFailure } }
+    var stepDownReason: String? { dog.failureReason }
     func allowWrites(until end: Moment?) {}
-    func setWatchdogDeadline(_ end: Moment?) { dog.leads(until: end) }
+    func setWatchdogDeadline(_ end: Moment?) { dog.setLeaseExpiry(end) }
     func takeFencingEvent() -> FencingEvent? { nil }
     func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
     var summary: String? { nil }
-    func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.follow(settings ?? watchdog, cluster) }
+    func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.applySettings(settings ?? watchdog, cluster) }
 }
 
 @Suite("Watchdog") struct WatchdogTests {
@@ -84,7 +84,7 @@ private struct Leashed: LeaseGuard {
         _ ttl: Int64, _ loopWait: Int64, _ margin: Int?, _ timeout: Int, _ slack: Int
     ) {
         let order = order(ttl: ttl, loopWait: loopWait, margin: margin)
-        #expect(order.timeout == timeout && order.slack == slack)
+        #expect(order.timeout == timeout && order.slackSeconds == slack)
         #expect(order.problem == nil)
     }
 
@@ -214,7 +214,7 @@ private struct Leashed: LeaseGuard {
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
             settings.mode = .required
-            dog.follow(settings, ClusterSettings())
+            dog.applySettings(settings, ClusterSettings())
             try await rig.eventually("beta leads") { await beta.server.kind == .primary }
             #expect(await alpha.server.kind != .primary)
             #expect(alpha.status.current.hasWatchdogFailed)
@@ -235,12 +235,12 @@ private struct Leashed: LeaseGuard {
             text += pipe.heard()
             return text.contains(what)
         }
-        dog.leads(until: rig.time.now + .seconds(3600))
-        _ = await dog.obstacle
+        dog.setLeaseExpiry(rig.time.now + .seconds(3600))
+        _ = await dog.activationFailure
         #expect(dog.unavailabilityReason != nil)
-        dog.follow(order(mode: .automatic).settings, ClusterSettings())
+        dog.applySettings(order(mode: .automatic).settings, ClusterSettings())
         try await rig.eventually("it is fed") { hears("1") }
-        dog.leads(until: nil)
+        dog.setLeaseExpiry(nil)
         try await rig.eventually("it is stopped") { hears("V") }
     }
 

@@ -85,7 +85,7 @@ import Testing
     @Test func `a standby cluster needs something to replicate from`() throws {
         #expect(try DynamicSettings(["standby_cluster": ["primary_slot_name": "x"]]).settings.standbyCluster == nil)
         let settings = try DynamicSettings(["standby_cluster": ["host": "h", "foo": 1]]).settings
-        #expect(settings.standbyCluster == RemoteSource(["host": "h"]))
+        #expect(settings.standbyCluster == StandbyClusterSource(["host": "h"]))
         let full = try DynamicSettings([
             "standby_cluster": [
                 "host": "a,b", "port": 5433, "primary_slot_name": "s", "create_replica_methods": ["x", "basebackup"],

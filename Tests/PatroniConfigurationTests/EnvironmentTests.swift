@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test func `every variable belongs to one setting`() {
-        let names = Schema.local.flatMap(\.environment)
+        let names = Schema.local.flatMap(\.environmentVariables)
         #expect(Set(names).count == names.count)
     }
 

@@ -228,7 +228,7 @@ func problems(_ patch: String) throws -> [String] {
         }
         #expect(settings.endpoints == endpoints)
         #expect(settings.usesTLS == tls)
-        #expect(settings.usesFixedList == fixed)
+        #expect(settings.usesOnlyConfiguredEndpoints == fixed)
     }
 
     @Test(arguments: ["0.0.0.0:5433", "'*:5433'"])

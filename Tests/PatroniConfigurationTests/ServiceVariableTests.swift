@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func `no setting is mistaken for a service variable`() {
-        for name in Schema.local.flatMap(\.environment) {
+        for name in Schema.local.flatMap(\.environmentVariables) {
             #expect(!ServiceVariable.matches(name: "PATRONI_\(name)", value: "2379"), "\(name)")
         }
     }

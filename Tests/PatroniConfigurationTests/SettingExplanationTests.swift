@@ -15,7 +15,7 @@ import Testing
     }
 
     private func layers(_ explanation: SettingExplanation?) -> [String] {
-        (explanation?.layers ?? []).map { "\($0.value) \($0.origin) \($0.weight.rawValue)" }
+        (explanation?.layers ?? []).map { "\($0.value) \($0.origin) \($0.precedence.rawValue)" }
     }
 
     @Test func `what only the cluster decides is not heard from a file`() {
@@ -25,7 +25,7 @@ import Testing
             layers(found) == [
                 "60 the member's own file ignored", "40 what the cluster shares counts", "30 default shadowed",
             ])
-        #expect(found?.change.contains("loop_wait") == true)
+        #expect(found?.changeRequirement.contains("loop_wait") == true)
     }
 
     @Test func `a variable is stronger than the file, and the file than the cluster`() {
@@ -94,7 +94,7 @@ import Testing
                 "7 ALTER SYSTEM ignored", "300 the member's own file ignored", "200 what the cluster shares counts",
                 "100 PostgreSQL's default shadowed",
             ])
-        #expect(found?.change.contains("restart of PostgreSQL") == true)
+        #expect(found?.changeRequirement.contains("restart of PostgreSQL") == true)
         #expect(found?.notes.count == 2)
     }
 
@@ -159,7 +159,7 @@ import Testing
 
         let slip: JSONObject = ["postgresql": ["parameters": ["shared_bufers": "1GB"]]]
         let unknown = explain("shared_bufers", dynamic: slip, running: .unknown("shared_bufers"))
-        #expect(unknown?.value == nil && unknown?.change.hasSuffix("is shared_buffers meant?") == true)
+        #expect(unknown?.value == nil && unknown?.changeRequirement.hasSuffix("is shared_buffers meant?") == true)
         #expect(explain("shared_bufers", running: .unknown("shared_bufers")) == nil)
     }
 

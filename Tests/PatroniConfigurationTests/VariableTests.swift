@@ -29,7 +29,7 @@ import Testing
     static let withoutEffect: Set = ["log.static_fields"]
 
     static let settings = Schema.local.filter {
-        !$0.environment.isEmpty && !$0.help.hasPrefix("Accepted for compatibility") && !withoutEffect.contains($0.path)
+        !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Accepted for compatibility") && !withoutEffect.contains($0.path)
     }
 
     /// Another value than the default and than ``member``'s.
@@ -65,10 +65,10 @@ import Testing
     @Test(arguments: settings.map(\.path))
     func `a documented variable reaches the typed configuration`(path: String) throws {
         let setting = try #require(Schema.localByPath[path])
-        let store = Self.stores[setting.keys[0]] ?? ["EMBEDDED_PATH": "/s"]
+        let store = Self.stores[setting.pathComponents[0]] ?? ["EMBEDDED_PATH": "/s"]
         let before = Self.member.merging(store) { $1 }
         #expect(!Self.outcome(before).hasPrefix("refused"), "\(Self.outcome(before))")
-        for name in setting.environment {
+        for name in setting.environmentVariables {
             let after = Self.outcome(before.merging([name: Self.sample(setting)]) { $1 })
             #expect(after != Self.outcome(before), "PATRONI_\(name) is ignored")
         }

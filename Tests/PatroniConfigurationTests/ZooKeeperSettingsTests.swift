@@ -25,7 +25,7 @@ import Testing
         #expect(found.servers == .listed(endpoints))
         #expect(found.root == root)
         #expect(!found.usesTLS)
-        #expect(found.grants == [.everybody])
+        #expect(found.aclEntries == [.everybody])
     }
 
     @Test func `certificates, rights and logins`() throws {
@@ -47,7 +47,7 @@ import Testing
         #expect(
             found.tls.identity == TLSIdentity(certificateFile: "mine", keyFile: "its", keyPassword: "secret"))
         #expect(
-            found.grants == [
+            found.aclEntries == [
                 .init(permissions: 5, scheme: "x509", name: "CN=a,OU=b"),
                 .init(permissions: 31, scheme: "digest", name: "me:hash="),
             ])

@@ -58,7 +58,7 @@ private final class ClusterOnPaper: Sendable {
     }
 
     var failover: FailoverRequest? {
-        get async throws { try await stores[0].readNewest(by: SystemTime().now + .seconds(100)).failover }
+        get async throws { try await stores[0].readLatestCluster(by: SystemTime().now + .seconds(100)).failover }
     }
 
     func remove() async {

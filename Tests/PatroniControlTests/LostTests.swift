@@ -8,17 +8,17 @@ import Testing
 @testable import PatroniControl
 
 @Suite("lost") struct LostTests {
-    private func tail(_ member: MemberName, _ timeline: UInt32, _ fork: UInt64, _ loss: Loss?) -> LostTail {
+    private func tail(_ member: MemberName, _ timeline: UInt32, _ fork: UInt64, _ loss: LossSummary?) -> DivergedWAL {
         let at = WallTime(secondsSince1970: 1_795_262_400 + Int64(timeline))
-        var tail = LostTail(member: member, at: at, timeline: Timeline(timeline), fork: LSN(fork))
-        tail.end = LSN(fork + 4096)
+        var tail = DivergedWAL(member: member, discardedAt: at, commonTimeline: Timeline(timeline), forkLSN: LSN(fork))
+        tail.endLSN = LSN(fork + 4096)
         (tail.loss, tail.isReadToEnd) = (loss, loss != nil)
         return tail
     }
 
-    private var loss: Loss {
-        var loss = Loss()
-        (loss.transactions, loss.catalogueChanges) = (3, 1)
+    private var loss: LossSummary {
+        var loss = LossSummary()
+        (loss.transactionCount, loss.catalogChangeCount) = (3, 1)
         var orders = LostRows(database: "app", table: "public.orders")
         (orders.inserted, orders.updated) = (4, 1)
         var old = LostRows(database: "app", table: "public.old")
@@ -33,8 +33,8 @@ import Testing
 
     @Test func `rows are named by table, and where nothing was lost it says so`() {
         var report = LostReport(history: [row(1, 0x500_0148), row(2, 0x600_0000)])
-        report.add(.tails([tail("pg2", 2, 0x600_0000, Loss())]))
-        report.add(.tails([tail("pg1", 1, 0x500_0148, loss)]))
+        report.add(.divergedWAL([tail("pg2", 2, 0x600_0000, LossSummary())]))
+        report.add(.divergedWAL([tail("pg1", 1, 0x500_0148, loss)]))
         report.add(.error("pg3 can't be asked: connection refused"))
         let text = report.text(.pretty) { _ in 0 }
         for part in [
@@ -53,7 +53,7 @@ import Testing
             var leader = Member(name: "pg2")
             (leader.role, leader.timeline) = (role, Timeline(timeline))
             var report = LostReport(history: history)
-            report.check(leader: role == nil ? nil : leader)
+            report.checkForOngoingFailover(leader: role == nil ? nil : leader)
             return report.errors.count
         }
         #expect(gaps(nil, timeline: 1) == 1)
@@ -65,17 +65,17 @@ import Testing
 
     @Test func `it says what is not known`() {
         var report = LostReport(history: [row(1, 0x500_0148)])
-        report.add(.tails([]))
+        report.add(.divergedWAL([]))
         let text = report.text(.pretty) { _ in 0 }
         #expect(text.hasPrefix("Timeline 1 ended at 0/5000148, and no member tells what was lost there"))
 
         var calm = LostReport(history: [])
-        calm.add(.tails([]))
+        calm.add(.divergedWAL([]))
         #expect(calm.text(.pretty) { _ in 0 } == "Nothing was lost: the leader has never changed.\n")
 
         var unknown = tail("pg1", 1, 0x500_0148, nil)
         unknown.problems = ["its WAL is gone"]
-        report.add(.tails([unknown]))
+        report.add(.divergedWAL([unknown]))
         let told = report.text(.pretty) { _ in 0 }
         #expect(told.contains("unknown") && told.contains("pg1, 0/5000148: its WAL is gone"))
     }
@@ -83,27 +83,27 @@ import Testing
     @Test func `nothing was lost only if every old primary has read its WAL to the end`() {
         var history = [row(1, 0x500_0148), row(2, 0x600_0000)]
         (history[0].newLeader, history[0].time) = ("pg2", "2026-11-21T12:00:00+00:00")
-        let (first, second) = (tail("pg1", 1, 0x500_0148, Loss()), tail("pg2", 2, 0x600_0000, Loss()))
+        let (first, second) = (tail("pg1", 1, 0x500_0148, LossSummary()), tail("pg2", 2, 0x600_0000, LossSummary()))
         func gaps(_ answers: LostReport.Response...) -> Int {
             var report = LostReport(history: history)
             for answer in answers { report.add(answer) }
-            #expect(report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.gaps.isEmpty)
-            return report.gaps.count
+            #expect(report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.incompletenessReasons.isEmpty)
+            return report.incompletenessReasons.count
         }
-        #expect(gaps(.tails([first, second])) == 0)
-        #expect(gaps(.tails([first, second]), .error("pg3 can't be asked")) == 1)
-        #expect(gaps(.tails([second])) == 1)
-        #expect(gaps(.tails([first, tail("pg3", 2, 0x600_0000, Loss())])) == 1)
+        #expect(gaps(.divergedWAL([first, second])) == 0)
+        #expect(gaps(.divergedWAL([first, second]), .error("pg3 can't be asked")) == 1)
+        #expect(gaps(.divergedWAL([second])) == 1)
+        #expect(gaps(.divergedWAL([first, tail("pg3", 2, 0x600_0000, LossSummary())])) == 1)
         var (replica, unverified) = (first, first)
         (replica.isClone, unverified.isReadToEnd) = (true, nil)
-        #expect(gaps(.tails([replica, second])) == 1)
-        #expect(gaps(.tails([unverified, second])) == 1)
+        #expect(gaps(.divergedWAL([replica, second])) == 1)
+        #expect(gaps(.divergedWAL([unverified, second])) == 1)
     }
 
     @Test func `an interrupted transaction is rolled back and is not exact`() throws {
         let lost = tail("pg1", 1, 0x500_0148, loss)
         let sent: [LossEvent] = [
-            .begin(LostTransaction(number: 7, at: lost.at)), .statement("INSERT INTO t VALUES (1);"),
+            .begin(LostTransaction(transactionID: 7, committedAt: lost.discardedAt)), .statement("INSERT INTO t VALUES (1);"),
         ]
         var parser = LossEventParser()
         let events = parser.parse(Array((sent.map { $0.line + "\n" }.joined() + "DELETE FROM t").utf8))
@@ -111,7 +111,7 @@ import Testing
         func output(_ renderer: any LossRenderer) -> String {
             var renderer = renderer
             let body = renderer.begin(lost) + events.map { renderer.render($0) }.joined()
-            return body + renderer.endTail() + renderer.finish(gaps: ["interrupted"])
+            return body + renderer.endDivergedWAL() + renderer.finish(gaps: ["interrupted"])
         }
         let script = output(ReplayScript())
         #expect(script.contains("\nROLLBACK;\n") && !script.contains("COMMIT;") && script.contains("-- INCOMPLETE"))
@@ -135,8 +135,8 @@ import Testing
         var known = tail("pg1", 1, 0x500_0148, loss)
         known.timelines = [Timeline(2), Timeline(1)]
         known.systemIdentifier = SystemIdentifier("7722959083555781244")
-        (known.version, known.directory, known.begin) = (17, "/data.lost/x", LSN(0x500_0000))
-        #expect(LostTail(json: .object(known.json)) == known)
+        (known.version, known.directory, known.preservedStartLSN) = (17, "/data.lost/x", LSN(0x500_0000))
+        #expect(DivergedWAL(json: .object(known.json)) == known)
         #expect(
             known.summary == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")
     }

@@ -52,7 +52,7 @@ enum TopExample {
         ]
         for (key, value) in more.pairs { page[key] = value }
         let writes = role == "primary" ? WriteReport(.written, at: noon, commitLevel: "on") : nil
-        return MemberResponse(status: .page(.object(page)), writes: writes)
+        return MemberResponse(status: .reachable(.object(page)), writes: writes)
     }
 
     static func text(_ facts: ClusterFacts, _ panel: TopModel.Panel = .events, width: Int = 80, height: Int? = nil)

@@ -82,7 +82,7 @@ import Testing
 
     @Test func `the forecast waits for the lease if heartbeats fail`() throws {
         let live = cluster(.on, ["beta"], unanswered: ["beta"])
-        #expect(live.cluster.reportedSealingObstacle(live.settings) == .heartbeatsFail(["beta"]))
+        #expect(live.cluster.reportedSealingObstacle(live.settings) == .heartbeatsFailing(["beta"]))
         #expect(live.cluster.sealingObstacle(live.settings) == nil)
         let forecast = live.forecast(.failure("alpha"))
         #expect(try #require(forecast.maximumDowntime) >= live.settings.ttl)

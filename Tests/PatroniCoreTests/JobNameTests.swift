@@ -48,7 +48,7 @@ import Testing
     /// Turn after turn without an answer: the key is kept and renewed until half a ttl has passed, and then the server is
     /// ended before the key goes.
     @Test func `a frozen primary keeps its word, and gives way after half a ttl`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .primary)
         for second in stride(from: 0, through: 14, by: 2) {
             let now = Observation.primary.server(.unresponsive("no answer")).with {
@@ -58,7 +58,7 @@ import Testing
             let seen = Transcript.of(now, memory)
             #expect(seen.path.first == "keeping-the-leader-key/renew")
             #expect(seen.end == .settles(.serverUnresponsive("no answer")), "second \(second)")
-            memory = seen.turn.memory
+            memory = seen.turn.ruleState
         }
         let late = Observation.primary.server(.unresponsive("no answer")).with { $0.now = .start + .seconds(15) }
         #expect(Transcript.of(late, memory).end == .begins(.demote(.immediate)))
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test func `one answer in between begins the count anew`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .primary)
         for second in 0..<60 {
             let answers = second % 10 == 0
@@ -78,7 +78,7 @@ import Testing
             }
             let seen = Transcript.of(now, memory)
             #expect(seen.jobs == [], "second \(second)")
-            memory = seen.turn.memory
+            memory = seen.turn.ruleState
         }
     }
 }

@@ -10,7 +10,7 @@ import Testing
     /// Seconds since the beginning; `-`: no limit, `never`: no primary may be made.
     private struct Life {
         var lease = LeaderLease()
-        var question: LeaderLease.Request?
+        var question: LeaderLease.LockRequest?
         var rows: [String] = []
 
         private static func text(_ limit: LeaderLease.Limit) -> String {
@@ -20,10 +20,10 @@ import Testing
 
         mutating func row(_ second: Int, _ event: String, _ change: (inout Life, Moment) -> Void) {
             change(&self, .start + .seconds(second))
-            let claim = if case .held(let end) = lease.claim { "\((end - .start).wholeSeconds)" } else { "none" }
+            let claim = if case .held(let end) = lease.currentLease { "\((end - .start).wholeSeconds)" } else { "none" }
             rows.append(
                 "\(second) \(event): claim \(claim), tasks \(Self.text(lease.limitForJobs)), "
-                    + "guards \(lease.deadline.map(Self.text) ?? "as before")")
+                    + "guards \(lease.fencingDeadline.map(Self.text) ?? "as before")")
         }
 
         mutating func answered(_ answer: LeaderLockResponse) {
@@ -201,10 +201,10 @@ import Testing
     @Test func `an earlier agent's deadline for a standby stays until the store has answered`() {
         var lease = LeaderLease()
         lease.observe(.standby())
-        #expect(lease.deadline == nil)
+        #expect(lease.fencingDeadline == nil)
         lease.observe(.healthy, me: "beta")
         lease.observe(.standby())
-        #expect(lease.deadline == .unlimited)
+        #expect(lease.fencingDeadline == .unlimited)
     }
 
     @Test func `an answer from before the key was given up is worth nothing`() throws {
@@ -214,7 +214,7 @@ import Testing
         lease.beginRelease()
         #expect(lease.beginLockRequest(at: .start, me: "alpha") == nil, "nobody asks for a key that is being given away")
         #expect(lease.record(.held(for: .seconds(30)), for: early, ttl: .seconds(30)) == nil)
-        #expect(lease.claim == .none)
+        #expect(lease.currentLease == .none)
         lease.endRelease(.written(nil))
         #expect(lease.beginLockRequest(at: .start, me: "alpha") != nil)
     }
@@ -227,7 +227,7 @@ import Testing
         let shortAsked = lease.beginLockRequest(at: .start + .seconds(10), me: "alpha")
         let short = try #require(shortAsked)
         _ = lease.record(.unknown(.noAnswer), for: short, ttl: .seconds(20))
-        #expect(lease.claim == .held(until: .start + .seconds(30)))
+        #expect(lease.currentLease == .held(until: .start + .seconds(30)))
     }
 
     @Test func `what the store grants counts, and never more than the others count with`() throws {
@@ -237,13 +237,13 @@ import Testing
             _ = lease.record(answer, for: try #require(asked), ttl: .seconds(30))
         }
         try ask(0, .held(for: .seconds(12)))
-        #expect(lease.claim == .held(until: .start + .seconds(12)))
+        #expect(lease.currentLease == .held(until: .start + .seconds(12)))
         try ask(10, .held(for: .seconds(40)))
-        #expect(lease.claim == .held(until: .start + .seconds(40)))
+        #expect(lease.currentLease == .held(until: .start + .seconds(40)))
         try ask(11, .held(for: .seconds(12)))
         // The next session may have been granted no more than the last one.
         try ask(20, .unknown(.noAnswer))
-        #expect(lease.claim == .held(until: .start + .seconds(23)))
+        #expect(lease.currentLease == .held(until: .start + .seconds(23)))
     }
 
     @Test func `whoever was promised that nobody takes the key can rely on it`() throws {
@@ -252,7 +252,7 @@ import Testing
         #expect(lease.beginLockRequest(at: .start + .seconds(29), me: "alpha") == nil)
         #expect(lease.promisedLeader(at: .start + .seconds(29), me: "alpha") == "beta")
         #expect(lease.beginRace(basedOn: .healthy, at: .start + .seconds(30), me: "alpha") != nil)
-        #expect(lease.hasPendingRequest && lease.race != nil)
+        #expect(lease.hasPendingRequest && lease.raceSnapshot != nil)
     }
 
     @Test func `a cluster that is being created needs no lease, a promotion in maintenance mode none once it was told`()

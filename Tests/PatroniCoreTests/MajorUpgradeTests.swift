@@ -78,19 +78,19 @@ import Testing
             #expect(plan.needsConversion)
         }
         plan = plan.begun(by: "pg2")
-        #expect(plan.step == .failed && !plan.needsConversion && !plan.isOpen)
+        #expect(plan.step == .failed && !plan.needsConversion && !plan.isCommitted)
     }
 
     @Test func `from the decision on the new database is the cluster's`() {
         var cluster = Cluster()
         cluster.initialize = InitializeKey(stored: Self.old?.text)
         cluster.upgrade = Self.plan(.convert)
-        #expect(cluster.identifier == Self.old)
+        #expect(cluster.systemIdentifier == Self.old)
         cluster.upgrade = Self.plan(.open)
-        #expect(cluster.identifier == Self.new)
+        #expect(cluster.systemIdentifier == Self.new)
         // A cluster that was made anew under the same path has an identity of its own.
         cluster.initialize = InitializeKey(stored: "7000000000000000003")
-        #expect(cluster.identifier == SystemIdentifier("7000000000000000003"))
+        #expect(cluster.systemIdentifier == SystemIdentifier("7000000000000000003"))
     }
 
     @Test func `a replica is a second copy once it has replayed what the new primary had`() {
@@ -111,7 +111,7 @@ import Testing
 
     @Test func `an older agent on any member prevents the upgrade`() {
         var cluster = Scene.healthy.cluster
-        for index in 0...1 { cluster.members[index].upgradeProtocol = MajorUpgrade.protocolVersion }
+        for index in 0...1 { cluster.members[index].upgradeProtocolVersion = MajorUpgrade.protocolVersion }
         cluster.members = cluster.members.map { Member(name: $0.name, object: $0.json) }
         #expect(cluster.outdatedAgentsObstacle?.contains("on pg3 is") == true)
         cluster.members.removeLast()
@@ -123,13 +123,13 @@ import Testing
         facts.cluster.upgrade = Self.plan(.open).stalled("could not rename the directory")
         facts.cluster.leader = nil
         let headline = Assessment(facts).headline
-        #expect(headline.level == .bad && headline.items.contains { $0.hasSuffix("could not rename the directory") })
+        #expect(headline.level == .bad && headline.details.contains { $0.hasSuffix("could not rename the directory") })
         #expect(facts.cluster.upgrade?.advanced(to: .analyze).problem == nil)
     }
 
     @Test func `members tell each other what they have found`() {
         var report = UpgradeReport([UpgradeFinding(.ok, "a"), UpgradeFinding(.notice, "b")])
-        (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.receivers) = (15, "/bin", .seconds(7), ["x"])
+        (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.replicationClientNames) = (15, "/bin", .seconds(7), ["x"])
         #expect(UpgradeReport(json: .object(report.json)) == report && report.isPossible)
         let newer = UpgradeReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
         #expect(newer?.isPossible == false)

@@ -11,7 +11,7 @@ import Testing
     static func answer(
         _ request: OperatorRequest, _ now: Observation = .standby, _ role: MemberRole = .replica, pending: Bool = false
     ) -> OperatorRequestOutcome {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.recordRole(role)
         return request.evaluate(now, memory, isRestartPending: pending)
     }
@@ -36,8 +36,8 @@ import Testing
         let text = "restart conditions are not satisfied"
         #expect(Self.refusal(.restart(RestartRequest(role: .primary))) == text)
         #expect(Self.refusal(.restart(RestartRequest(role: .replica))) == nil)
-        #expect(Self.refusal(.restart(RestartRequest(olderThan: 150_018))) == text, "equal is not older")
-        #expect(Self.refusal(.restart(RestartRequest(olderThan: 150_019))) == nil)
+        #expect(Self.refusal(.restart(RestartRequest(onlyIfVersionBelow: 150_018))) == text, "equal is not older")
+        #expect(Self.refusal(.restart(RestartRequest(onlyIfVersionBelow: 150_019))) == nil)
         #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: true))) == text)
         #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: true)), pending: true) == nil)
         #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: false))) == nil)
@@ -96,7 +96,7 @@ import Testing
         let start = WallTime.noon + .seconds(-1000)
         func due(_ seconds: Int, _ now: Observation = .primary) -> ScheduledRestart.DueState {
             let time = ScheduledTime(.noon + .seconds(seconds))
-            return ScheduledRestart(at: time, request: RestartRequest(), postmasterStart: start).dueState(now)
+            return ScheduledRestart(at: time, request: RestartRequest(), postmasterStartTime: start).dueState(now)
         }
         #expect(due(1) == .later)
         #expect(due(0) == .now)

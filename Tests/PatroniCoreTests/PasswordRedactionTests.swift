@@ -14,6 +14,6 @@ import Testing
         (#"password=a\"#, "password=***"),
     ])
     func `passwords are masked and other text is kept`(text: String, expected: String) {
-        #expect(Redaction.text(text) == expected)
+        #expect(Redaction.redactText(text) == expected)
     }
 }

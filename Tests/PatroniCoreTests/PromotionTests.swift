@@ -8,16 +8,16 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("A promotion") struct PromotionTests {
-    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.Terms {
+    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.SynchronousInputs {
         var settings = ClusterSettings()
         settings.synchronousMode = mode
-        return Promotion.Terms(me: "beta", settings: settings, sync: sync, canWaitForAny: true)
+        return Promotion.SynchronousInputs(me: "beta", settings: settings, sync: sync, supportsQuorumCommit: true)
     }
 
     private static let voters = SyncState(
         leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion("7"))
 
-    private static let claim = TimelineClaim(own: Timeline(1), in: nil)
+    private static let claim = TimelineClaim(currentTimeline: Timeline(1), in: nil)
 
     /// Every step's first word, in order.
     private func path(_ events: Promotion.Event...) -> [String] {
@@ -38,7 +38,7 @@ import Testing
         #expect(
             path(
                 .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-                .syncWritten(.written(KeyVersion("8")), isOurs: false), .namesSet, .timelineClaimed(Self.claim),
+                .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim),
                 .promoted)
                 == [
                     "armGuards", "runScript", "askStore", "writeSync", "setNames", "claimTimeline", "promote",
@@ -46,7 +46,7 @@ import Testing
                 ])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesNotSet("busy"),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesNotSet("busy"),
                 .timelineClaimed(Self.claim), .promoted)
                 == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "promote", "finished"])
     }
@@ -57,7 +57,7 @@ import Testing
         terms.isStrict = isStrict
         let steps = path(
             .guardsArmed, .scriptEnded, .noInterveningLeader(terms), .syncWritten(.written(KeyVersion("8")), isOurs: false),
-            .namesNotSet("busy"), .paused)
+            .standbyNamesNotSet("busy"), .paused)
         #expect(
             steps.suffix(3)
                 == (isStrict ? ["setNames", "pause", "finished"] : ["setNames", "claimTimeline", "claimTimeline"]))
@@ -84,7 +84,7 @@ import Testing
                 == ["armGuards", "runScript", "askStore", "pause", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesSet, .timelineNotClaimed("silent"),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet, .timelineNotClaimed("silent"),
                 .paused) == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "pause", "finished"])
     }
 
@@ -92,21 +92,21 @@ import Testing
         func claim(_ own: UInt32, _ change: (inout Cluster) -> Void) -> TimelineClaim {
             var cluster = Cluster()
             change(&cluster)
-            return TimelineClaim(own: Timeline(own), in: cluster)
+            return TimelineClaim(currentTimeline: Timeline(own), in: cluster)
         }
-        #expect(claim(1) { _ in }.new == Timeline(2))
-        #expect(claim(1) { _ in }.skipped.isEmpty)
-        #expect(claim(1) { $0.claimedTimeline = Timeline(2) }.new == Timeline(3), "given out, whatever came of it")
-        #expect(claim(1) { $0.claimedTimeline = Timeline(3) }.skipped == [Timeline(2), Timeline(3)])
-        #expect(claim(5) { $0.claimedTimeline = Timeline(3) }.new == Timeline(6))
+        #expect(claim(1) { _ in }.newTimeline == Timeline(2))
+        #expect(claim(1) { _ in }.skippedTimelines.isEmpty)
+        #expect(claim(1) { $0.claimedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
+        #expect(claim(1) { $0.claimedTimeline = Timeline(3) }.skippedTimelines == [Timeline(2), Timeline(3)])
+        #expect(claim(5) { $0.claimedTimeline = Timeline(3) }.newTimeline == Timeline(6))
         #expect(
             claim(1) {
                 let row = TimelineHistory.Row(timeline: Timeline(2), switchpoint: LSN(9), reason: "")
                 $0.history = TimelineHistory(rows: [row])
-            }.new == Timeline(4), "a leader that claims nothing records it")
-        let ofStandbyCluster = TimelineClaim(own: Timeline(3), in: nil, wasStandbyCluster: true)
-        #expect(ofStandbyCluster.new == Timeline(14), "the other site may fail over, too")
-        #expect(claim(2) { $0.claimedTimeline = Timeline(4_000_000_000) }.new == Timeline(3), "from elsewhere")
+            }.newTimeline == Timeline(4), "a leader that claims nothing records it")
+        let ofStandbyCluster = TimelineClaim(currentTimeline: Timeline(3), in: nil, wasStandbyCluster: true)
+        #expect(ofStandbyCluster.newTimeline == Timeline(14), "the other site may fail over, too")
+        #expect(claim(2) { $0.claimedTimeline = Timeline(4_000_000_000) }.newTimeline == Timeline(3), "from elsewhere")
     }
 
     @Test func `a history whose last numbers were left out says which timeline is the current one`() {
@@ -120,7 +120,7 @@ import Testing
 
     @Test func `a promotion that was told and hangs ends with a stopped server, and only then without the key`() {
         let begin: [Promotion.Event] = [
-            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .namesSet, .timelineClaimed(Self.claim),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet, .timelineClaimed(Self.claim),
         ]
         func rest(_ events: Promotion.Event...) -> [String] {
             var promotion = Promotion()
@@ -153,7 +153,7 @@ import Testing
         var promotion = Promotion()
         for event: Promotion.Event in [
             .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-            .syncWritten(.written(KeyVersion("8")), isOurs: false), .namesSet, .timelineClaimed(Self.claim), .promoted,
+            .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim), .promoted,
         ] {
             record.append(.init(promotion.next(), event, began: .start, took: .milliseconds(3)))
             promotion.record(event)

@@ -25,8 +25,8 @@ import Testing
         (.jobInProgress(.start(.standby(.nobody))), "restarting after failure in progress"),
         (.jobInProgress(.start(.primary)), "starting primary after failure in progress"),
         (.jobInProgress(.follow(.nobody, restart: true)), "changing primary_conninfo and restarting in progress"),
-        (.jobLost(.restart(startTimeout: nil)), "lost leader lock during restart"),
-        (.promotionLost, "lost leader before promote"),
+        (.lockLostDuringJob(.restart(startTimeout: nil)), "lost leader lock during restart"),
+        (.lockLostBeforePromotion, "lost leader before promote"),
         (.waitingToBecomePrimary, "waiting to become primary after promote..."),
         (.notAllowedToLead, "following a different leader because I am not allowed to promote"),
         (.notHealthiestWhilePaused, "following a different leader because i am not the healthiest node"),
@@ -64,11 +64,11 @@ import Testing
         (.startingAsSecondary, "starting as a secondary"),
         (.releasedAfterFailedStart, "removed leader key after trying and failing to start postgres"),
         (.stoppedToFailOver, "stopped PostgreSQL to fail over after a crash"),
-        (.stoppedStartTimeout, "stopped PostgreSQL because of startup timeout"),
-        (.stoppedStartLostLock, "stopped PostgreSQL while starting up because leader key was lost"),
+        (.stoppedAfterStartTimeout, "stopped PostgreSQL because of startup timeout"),
+        (.stoppedAfterLockLostDuringStart, "stopped PostgreSQL while starting up because leader key was lost"),
         (.stillStarting(left: .seconds(42)), "PostgreSQL is still starting up, 42 seconds until timeout"),
         (
-            .startTimeoutNoFailover,
+            .startTimedOutWithoutFailoverCandidate,
             "primary start has timed out, but continuing to wait because failover is not possible"
         ),
         (.notRunningWhilePaused, "postgres is not running"),
@@ -118,10 +118,10 @@ import Testing
             .foreignSystemIdentifier(own: .foreign, cluster: .ours),
             "system ID mismatch, node alpha belongs to a different cluster: 7000000000000000001 != 7999999999999999999"
         ),
-        (.releasedForeignIdentifier, "released leader key voluntarily due to the system ID mismatch"),
+        (.releasedOnSystemIdentifierMismatch, "released leader key voluntarily due to the system ID mismatch"),
         (.replicaWithoutCluster, "No initialize key in DCS and PostgreSQL is running as replica, aborting start"),
         (
-            .awaitingSchedule(ScheduledTime(.noon, offset: 3600)), "Awaiting switchover at 2026-11-21T13:00:00+01:00"
+            .awaitingSchedule(ScheduledTime(.noon, utcOffsetSeconds: 3600)), "Awaiting switchover at 2026-11-21T13:00:00+01:00"
         ),
         (.demotingOnRequest(switchover), "switchover: demoting myself"),
         (.demotingOnRequest(failover), "manual failover: demoting myself"),
@@ -146,7 +146,7 @@ import Testing
         (.serverUnresponsive("x"), "Error communicating with PostgreSQL. Will try again later"),
         (.startFailed("x"), "failed to start postgres"),
         (.bootstrapFailed("x"), "Failed to bootstrap cluster"),
-        (.foreignWhilePaused(own: .foreign, cluster: .ours), "system ID has changed while in paused mode"),
+        (.systemIdentifierChangedWhilePaused(own: .foreign, cluster: .ours), "system ID has changed while in paused mode"),
         (
             .noHealthyCandidate(switchover, ["beta": .unreachable]),
             "switchover: no healthy members found, switchover is not possible"
@@ -187,7 +187,7 @@ import Testing
                 case .settled(let reason, _), .halt(let reason), .withdraw(let reason), .act(_, let reason):
                     #expect(reason.text("alpha").contains(" "), "\(reason)")
                     #expect(reason.text("alpha").firstMatch(of: #/Patroni[A-Z]\w+\./#) == nil, "\(reason)")
-                case .ask: break
+                case .fetch: break
                 }
             }
         }

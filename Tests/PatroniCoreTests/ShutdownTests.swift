@@ -152,7 +152,7 @@ import Testing
     static func answer(_ now: Observation, _ peers: [PeerStatus]) -> Handover.Outcome {
         guard case .cluster(let cluster) = now.dcs else { return .noCandidates }
         let handover = Handover(
-            me: now.me, cluster: cluster, settings: now.settings, checkpoint: checkpoint, since: .start)
+            me: now.me, cluster: cluster, settings: now.settings, checkpoint: checkpoint, shutDownSince: .start)
         return handover.evaluate(peers, at: .start)
     }
 

@@ -151,7 +151,7 @@ import Testing
         var cluster = Cluster()
         cluster.configuration = StoredConfiguration(values: ["ignore_slots": ignore], version: KeyVersion(1))
         return SlotPlan.actions(
-            wanted: slots, existing: existing, ignored: IgnoredSlots(cluster), isPaused: isPaused,
+            desired: slots, existing: existing, ignored: IgnoredSlots(cluster), isPaused: isPaused,
             mayCleanHorizons: mayClean, isPrimary: isPrimary)
     }
 
@@ -187,8 +187,8 @@ import Testing
     @Test func `a standby copies what the primary has and it has not`() {
         var wanted = DesiredSlots()
         wanted.logical = ["l": Self.slot, "new": LogicalSlot(database: "d", plugin: "p")]
-        #expect(SlotPlan.missing(wanted, existing: []) == ["l"])
-        #expect(SlotPlan.missing(wanted, existing: [Self.existing(1)]) == [])
+        #expect(SlotPlan.missingLogicalSlots(wanted, existing: []) == ["l"])
+        #expect(SlotPlan.missingLogicalSlots(wanted, existing: [Self.existing(1)]) == [])
     }
 
     @Test func `missing slots are created, unknown ones dropped`() {
@@ -217,15 +217,15 @@ import Testing
         let lost = ExistingSlot(name: "b", restartLSN: nil, isLost: true)
         #expect(plan(["b": DesiredSlot()], [lost]) == [.drop("b", because: .lost), .create("b")])
         let unreserved = ExistingSlot(name: "b", restartLSN: nil)
-        #expect(plan(["b": DesiredSlot()], [unreserved]) == [.drop("b", because: .noPosition), .create("b")])
+        #expect(plan(["b": DesiredSlot()], [unreserved]) == [.drop("b", because: .reservesNoWAL), .create("b")])
         let logical = ExistingSlot(name: "b", kind: .logical(database: "d", plugin: "p"), restartLSN: LSN(1))
         #expect(plan(["b": DesiredSlot()], [logical]) == [.drop("b", because: .wrongKind), .create("b")])
     }
 
     @Test func `a slot that holds back vacuum for nobody is made anew, once there is a leader`() {
-        let slot = ExistingSlot(name: "b", restartLSN: LSN(1), hasTransactionHorizon: true)
+        let slot = ExistingSlot(name: "b", restartLSN: LSN(1), holdsBackVacuum: true)
         let wish = DesiredSlot(position: LSN(9), isExpectedActive: false)
-        #expect(plan(["b": wish], [slot]) == [.drop("b", because: .horizon), .create("b")])
+        #expect(plan(["b": wish], [slot]) == [.drop("b", because: .holdsBackVacuum), .create("b")])
         #expect(plan(["b": wish], [slot], mayClean: false) == [])
     }
 }

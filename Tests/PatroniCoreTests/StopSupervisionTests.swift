@@ -9,14 +9,14 @@ import Testing
 
 @Suite("Stop supervision") struct StopSupervisionTests {
     typealias Look = StopSupervision.ProcessSnapshot
-    typealias Sender = StopSupervision.Sender
+    typealias Sender = StopSupervision.WALSenderProcess
 
     static func supervision(
         _ mode: StopMode = .fast, isPrimary: Bool = true, change: (inout ClusterSettings) -> Void = { _ in }
     ) -> StopSupervision {
         var settings = ClusterSettings()
         change(&settings)
-        return StopSupervision(mode, since: .start, settings: settings, isPrimary: isPrimary)
+        return StopSupervision(mode, requestedAt: .start, settings: settings, isPrimary: isPrimary)
     }
 
     /// Looks every second from the first to the last second; what is not "wait", with its second.
@@ -37,7 +37,7 @@ import Testing
     @Test func `an ordinary stop is only watched`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...4) { second in
-            Look(control: second < 3 ? .inProduction : .shutDown, clients: second < 2 ? 3 : 0, senders: [Self.quiet])
+            Look(control: second < 3 ? .inProduction : .shutDown, clientCount: second < 2 ? 3 : 0, walSenders: [Self.quiet])
         }
         #expect(found.isEmpty)
     }
@@ -45,7 +45,7 @@ import Testing
     @Test func `before the last checkpoint the sender that stands still behind the others is ended, alone`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...6) { second in
-            Look(control: .inProduction, senders: second < 6 ? [Self.stuck, Self.quiet] : [Self.quiet])
+            Look(control: .inProduction, walSenders: second < 6 ? [Self.stuck, Self.quiet] : [Self.quiet])
         }
         #expect(found == [5: .terminateSenders([7])])
     }
@@ -53,7 +53,7 @@ import Testing
     @Test func `one that moves is let go on`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...30) { second in
-            Look(control: .inProduction, senders: [Sender(pid: 7, position: LSN(UInt64(second))), Self.quiet])
+            Look(control: .inProduction, walSenders: [Sender(pid: 7, position: LSN(UInt64(second))), Self.quiet])
         }
         // The other one has nothing more to send; it is not behind anybody, so it gets three times as long.
         #expect(found.values.contains(.terminateSenders([7])) == false)
@@ -63,7 +63,7 @@ import Testing
     @Test func `when nobody is behind all of them are ended, later`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...15) { _ in
-            Look(control: .inProduction, senders: [Self.quiet, Sender(pid: 9, position: nil)])
+            Look(control: .inProduction, walSenders: [Self.quiet, Sender(pid: 9, position: nil)])
         }
         #expect(found[5] == .terminateSenders([9]), "of this one nothing is known")
         #expect(found.filter { $0.value.ends(8) }.keys.sorted() == [15])
@@ -72,7 +72,7 @@ import Testing
     @Test func `who does not go is told again`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...8) { _ in
-            Look(control: .inProduction, senders: [Self.stuck, Self.quiet])
+            Look(control: .inProduction, walSenders: [Self.stuck, Self.quiet])
         }
         #expect(found.filter { $0.value.ends(7) }.keys.sorted() == [5, 6, 7, 8])
     }
@@ -80,14 +80,14 @@ import Testing
     @Test func `the checkpoint takes as long as the disk takes, and counts from its end`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...97) { second in
-            Look(control: second < 90 ? .shuttingDown : .shutDown, senders: [Self.quiet])
+            Look(control: second < 90 ? .shuttingDown : .shutDown, walSenders: [Self.quiet])
         }
         #expect(found == [95: .terminateSenders([8]), 96: .terminateSenders([8]), 97: .terminateSenders([8])])
     }
 
     @Test func `clients that ignore a fast stop are waited for no longer than a ttl`() {
         var stop = Self.supervision() { $0.ttl = .seconds(20) }
-        let found = Self.steps(&stop, seconds: 0...30) { _ in Look(control: .inProduction, clients: 1) }
+        let found = Self.steps(&stop, seconds: 0...30) { _ in Look(control: .inProduction, clientCount: 1) }
         #expect(
             found == [
                 20: .stopImmediately(.clients), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
@@ -117,20 +117,20 @@ import Testing
     @Test func `an archive command that hangs is waited for until everything else is done, and a minute`() {
         var stop = Self.supervision()
         var found = Self.steps(&stop, seconds: 0...100) { second in
-            Look(control: second < 20 ? .shuttingDown : .shutDown, archiving: second < 10 ? "A" : "B")
+            Look(control: second < 20 ? .shuttingDown : .shutDown, archivingFile: second < 10 ? "A" : "B")
         }
         #expect(found.removeValue(forKey: 70) == .stopImmediately(.archive))
         #expect(found.keys.min() == 75, "an immediate stop has its five seconds")
         var busy = Self.supervision()
         let long = Self.steps(&busy, seconds: 0...200) { second in
-            Look(control: .shutDown, archiving: "\(second / 50)")
+            Look(control: .shutDown, archivingFile: "\(second / 50)")
         }
         #expect(long.isEmpty, "it gets on")
     }
 
     @Test func `a frozen server is killed: it could go on any moment`() {
         var stop = Self.supervision()
-        let frozen = Look(control: .inProduction, clients: 2, isFrozen: true)
+        let frozen = Look(control: .inProduction, clientCount: 2, isFrozen: true)
         #expect(Self.steps(&stop, seconds: 0...4) { _ in frozen }.isEmpty)
         #expect(stop.step(frozen, at: .start + .seconds(5)) == .kill(.frozen))
         var immediate = Self.supervision(.immediate)

@@ -16,7 +16,7 @@ import Testing
         @discardableResult
         mutating func review(_ existing: ExistingSlot..., after seconds: Int = 1) -> UnmanagedSlots.Review {
             now = now + .seconds(seconds)
-            return slots.review(existing, wanted: wanted, on: server, grace: .seconds(30), at: now)
+            return slots.review(existing, desired: wanted, on: server, grace: .seconds(30), at: now)
         }
     }
 
@@ -42,9 +42,9 @@ import Testing
         rounds.review(capture)
         if isRestart { rounds.server.postmaster = 2 } else { rounds.slots.enterMaintenanceMode() }
         let notice = rounds.review(capture)
-        #expect(notice.due.isEmpty && notice.warnings.first?.hasSuffix("within 30 s") == true)
+        #expect(notice.droppableSlots.isEmpty && notice.warnings.first?.hasSuffix("within 30 s") == true)
         #expect(rounds.review(capture, after: 29) == .init())
-        #expect(rounds.review(capture).due == ["capture"])
+        #expect(rounds.review(capture).droppableSlots == ["capture"])
     }
 
     @Test(arguments: [logical("capture", isActive: true), logical("capture", at: 2)])
@@ -52,7 +52,7 @@ import Testing
         var rounds = Rounds()
         rounds.review(capture)
         rounds.review(used)
-        #expect(rounds.review(capture, after: 1000).due.isEmpty)
+        #expect(rounds.review(capture, after: 1000).droppableSlots.isEmpty)
     }
 
     @Test func `a slot that is removed from the configuration is dropped in the round after the warning`() {
@@ -61,20 +61,20 @@ import Testing
         #expect(rounds.review(capture) == .init())
         rounds.wanted = DesiredSlots()
         let notice = rounds.review(capture)
-        #expect(notice.due.isEmpty && notice.warnings.count == 1)
-        #expect(rounds.review(capture).due == ["capture"])
+        #expect(notice.droppableSlots.isEmpty && notice.warnings.count == 1)
+        #expect(rounds.review(capture).droppableSlots == ["capture"])
     }
 
     @Test func `a table synchronization slot is dropped only where it cannot be used`() {
         let slot = Self.logical("pg_16390_sync_16384_7400000000000000001")
         var rounds = Rounds()
         rounds.review(slot)
-        #expect(rounds.review(slot, after: 1_000_000).due.isEmpty)
+        #expect(rounds.review(slot, after: 1_000_000).droppableSlots.isEmpty)
         rounds.server = .init(postmaster: 2, version: 160_000, isFollower: true)
         rounds.review(slot)
-        #expect(rounds.review(slot).due.isEmpty)
+        #expect(rounds.review(slot).droppableSlots.isEmpty)
         rounds.server = .init(postmaster: 3, version: 150_000, isFollower: true)
         rounds.review(slot)
-        #expect(rounds.review(slot).due == [slot.name])
+        #expect(rounds.review(slot).droppableSlots == [slot.name])
     }
 }

@@ -62,7 +62,7 @@ import Testing
         var settings = agent.settings
         settings.token = token
         let store = try await bench.store("a", .consul(settings))
-        #expect(try await store.readNewest(by: bench.soon()).leader == nil)
+        #expect(try await store.readLatestCluster(by: bench.soon()).leader == nil)
         let answers = [
             await store.acquireLeader(by: bench.soon()).outcome.failure,
             await store.publishMember(["state": "running"], by: bench.soon()).failure,

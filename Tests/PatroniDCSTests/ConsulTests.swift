@@ -41,7 +41,7 @@ import Testing
 
         #expect(await ours.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(try await put(agent, key + patroniSession(agent), "theirs").contains("false"))
-        #expect(try await ours.readNewest(by: bench.soon()).leader?.name == "ours")
+        #expect(try await ours.readLatestCluster(by: bench.soon()).leader?.name == "ours")
         await ours.close()
     }
 
@@ -59,11 +59,11 @@ import Testing
         let (leader, replica) = (try await bench.store("a", ttl: .seconds(2)), try await bench.store("b"))
         let sent = SystemTime().now
         #expect(await leader.acquireLeader(by: bench.soon()) == .held(for: .seconds(2)))
-        while try await replica.readNewest(by: bench.soon()).leader != nil, SystemTime().now < sent + .seconds(60) {
+        while try await replica.readLatestCluster(by: bench.soon()).leader != nil, SystemTime().now < sent + .seconds(60) {
             await bench.pause(0.02)
         }
         #expect(SystemTime().now >= sent + .seconds(2))
-        #expect(try await replica.readNewest(by: bench.soon()).leader == nil)
+        #expect(try await replica.readLatestCluster(by: bench.soon()).leader == nil)
         await leader.close()
         await replica.close()
     }

@@ -119,7 +119,7 @@ enum Etcd3SettingsForTests {
             + "c.execute(\"UPDATE keys SET value = '{}', version = version + 1 WHERE path LIKE '%/config'\"); c.commit(); c.close()"
         let other = try #require(popen("python3 -c \"\(script.replacing("\"", with: "\\\""))\" '\(path(bench))'", "r"))
         #expect(pclose(other) == 0)
-        #expect(try await a.readNewest(by: bench.soon()).configuration?.values == [:])
+        #expect(try await a.readLatestCluster(by: bench.soon()).configuration?.values == [:])
         #expect(try FileReading.kind(FilePath(path(bench) + "-wal")) != nil)
         await a.close()
     }

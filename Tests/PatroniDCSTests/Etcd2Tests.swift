@@ -48,7 +48,7 @@ import Testing
         #expect(member?["value"] == #"{"state":"running"}"# && member?["ttl"] != nil)
 
         _ = try await ask(bench, .put, "config", #"value={"ttl":30}"#.urlQuoted)
-        let stored = try #require(try await ours.readNewest(by: bench.soon()).configuration)
+        let stored = try #require(try await ours.readLatestCluster(by: bench.soon()).configuration)
         #expect(stored.values == ["ttl": 30])
         _ = try await ask(bench, .put, "config", #"value={"ttl":31}"#.urlQuoted)
         #expect(await ours.writeConfiguration(["ttl": 32], ifVersion: stored.version, by: bench.soon()) == .conflict)

@@ -48,7 +48,7 @@ import Testing
         ].map { (name: $0.0, port: $0.1) }
         try await withNames(records) { find in
             func found(_ suffix: String?) async -> [String] {
-                await EtcdDiscovery(settings(suffix), time: SystemTime(), find: find)?
+                await EtcdDiscovery(settings(suffix), time: SystemTime(), resolver: find)?
                     .servers(by: SystemTime().now + .seconds(20)) ?? []
             }
             #expect(await found(nil) == ["http://localhost:1001"])
@@ -70,7 +70,7 @@ import Testing
             let time = SystemTime()
             let gateway = try EtcdGateway(
                 settings: settings(), seed: 1, time: time, logger: Logger(label: "test"),
-                discovery: EtcdDiscovery(settings(), time: time, find: find))
+                discovery: EtcdDiscovery(settings(), time: time, resolver: find))
             _ = try await gateway.call("kv/range", ["key": "eA=="], by: time.now + .seconds(30))
             #expect(await gateway.hosts.current.hasSuffix(":\(server.endpoint.port)"))
             await gateway.close()

@@ -12,11 +12,11 @@ import Testing
     @Test func theOneThatWorksIsAskedFirst() {
         var hosts = hosts("a", "b", "c")
         #expect(hosts.inOrder == ["http://a:1", "http://b:1", "http://c:1"])
-        hosts.pin("http://b:1")
+        hosts.prefer("http://b:1")
         #expect(hosts.inOrder == ["http://b:1", "http://c:1", "http://a:1"])
-        #expect(hosts.generation == 1)
-        hosts.pin("http://b:1")
-        #expect(hosts.generation == 1)
+        #expect(hosts.serverSwitchCount == 1)
+        hosts.prefer("http://b:1")
+        #expect(hosts.serverSwitchCount == 1)
     }
 
     @Test func `what DNS names takes the place of what was configured, not of what the servers announced`() {
@@ -34,7 +34,7 @@ import Testing
         var hosts = hosts("a")
         hosts.useAdvertised(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
         #expect(hosts.inOrder == ["http://a:1", "http://x:1", "http://y:1"])
-        hosts.pin("http://y:1")
+        hosts.prefer("http://y:1")
         hosts.useAdvertised(["http://x:1", "http://y:1"])
         #expect(hosts.inOrder == ["http://y:1", "http://x:1"])
         hosts.useAdvertised([])

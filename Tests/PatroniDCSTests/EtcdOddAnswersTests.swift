@@ -59,7 +59,7 @@ import Testing
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         let servers = try #require(bench.etcd)
         func revokeLease() async throws {
-            let session = try #require(try await b.readNewest(by: bench.soon()).leader?.session)
+            let session = try #require(try await b.readLatestCluster(by: bench.soon()).leader?.session)
             try await servers.call("lease/revoke", ["ID": .string(session)])
         }
         try await revokeLease()
@@ -76,7 +76,7 @@ import Testing
         let bench = try await StoreBench(.etcd3, ownServers: 1)
         let proxy = try await LosingProxy(to: try #require(bench.etcd?.servers.first?.endpoint.port))
         var settings = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: proxy.port)])
-        settings.usesFixedList = true
+        settings.usesOnlyConfiguredEndpoints = true
         let a = try await bench.store("a", .etcd3(settings))
         _ = try await a.readCluster(by: bench.soon())
         proxy.lose(next: "/v3/kv/txn")
@@ -101,7 +101,7 @@ import Testing
         let bench = try await StoreBench(.etcd3, ownServers: 1)
         let proxy = try await LosingProxy(to: try #require(bench.etcd?.servers.first?.endpoint.port))
         var settings = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: proxy.port)])
-        settings.usesFixedList = true
+        settings.usesOnlyConfiguredEndpoints = true
         let a = try await bench.store("a", .etcd3(settings), ttl: .seconds(30))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         // The job that gives the key away is called off while its request is on the way.

@@ -103,7 +103,7 @@ import Testing
         // Whatever decides who leads doesn't wait for that.
         await backend.deafen()
         #expect(await pair.leader.writeConfiguration(["n": 2], ifVersion: nil, by: bench.soon()).isWritten)
-        #expect(try await pair.replica.readNewest(by: bench.soon()).configuration?.values == ["n": 2])
+        #expect(try await pair.replica.readLatestCluster(by: bench.soon()).configuration?.values == ["n": 2])
         await pair.close()
     }
 
@@ -147,7 +147,7 @@ import Testing
 extension LeasedKeys {
     /// The stream says nothing any more, and nobody knows.
     func deafen() {
-        watch?.cancel()
+        watchTask?.cancel()
         streamNumber += 1
     }
 }

@@ -15,11 +15,11 @@ import Testing
         let list = TakeoverList(of: "a", ["b"], after: .seconds(5))
         #expect(await a.acquireLeader(by: bench.soon()).isHeld)
         #expect(await a.writeSuccessors(list, ifVersion: nil, by: bench.soon()).isWritten)
-        let version = try #require(try await a.readNewest(by: bench.soon()).successors.version)
+        let version = try #require(try await a.readLatestCluster(by: bench.soon()).successors.version)
 
         try await servers.call("maintenance/alarm", ["action": "ACTIVATE", "memberID": "1", "alarm": "NOSPACE"])
         #expect(await a.writeSuccessors(list, ifVersion: version, by: bench.soon()) == .conflict)
-        #expect(try await a.readNewest(by: bench.soon()).successors == .noSuccessors)
+        #expect(try await a.readLatestCluster(by: bench.soon()).successors == .noSuccessors)
         #expect(await a.renewLeader(by: bench.soon()).isHeld)
 
         try await servers.call("maintenance/alarm", ["action": "DEACTIVATE", "memberID": "1", "alarm": "NOSPACE"])

@@ -39,7 +39,7 @@ import Testing
     }
 
     private static func firstAnswer(_ store: any DCSClient, _ bench: StoreBench) async -> Moment {
-        while (try? await store.readNewest(by: bench.soon(10))) == nil {}
+        while (try? await store.readLatestCluster(by: bench.soon(10))) == nil {}
         return bench.time.now
     }
 

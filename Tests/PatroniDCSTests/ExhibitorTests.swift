@@ -68,7 +68,7 @@ private final class ExhibitorStandIn: Sendable {
         exhibitor.name(zookeeper.endpoints[0].port)
         #expect(await store.acquireLeader(by: bench.soon()).outcome == .held)
         let direct = try await bench.store("b")
-        #expect(try await direct.readNewest(by: bench.soon()).leader?.name == "a")
+        #expect(try await direct.readLatestCluster(by: bench.soon()).leader?.name == "a")
 
         // It has nothing to say, and is asked all the same.
         exhibitor.name(nil)
@@ -96,7 +96,7 @@ private final class ExhibitorStandIn: Sendable {
         var isThere = false
         while !isThere {
             _ = await store.writeConfiguration(["a": 2], ifVersion: nil, by: bench.soon())
-            isThere = try await there.readNewest(by: bench.soon()).configuration != nil
+            isThere = try await there.readLatestCluster(by: bench.soon()).configuration != nil
         }
         await exhibitor.stop()
         for store in [store, there] { await store.close() }

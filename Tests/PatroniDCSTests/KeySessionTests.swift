@@ -32,7 +32,7 @@ import Testing
         var session = KeySession<Int>(timings, reducesRenewals: true)
         #expect(session.nextStep(isForced: false, follows: true, at: at(0)) == .create(ttl: .seconds(40)))
         session.recordCreation(7, ttl: .seconds(40), sent: at(0), validity: .seconds(40))
-        #expect(session.interval == .seconds(20))
+        #expect(session.renewalInterval == .seconds(20))
         #expect(session.nextStep(isForced: false, follows: true, at: at(10)) == .use(7))
         #expect(session.nextStep(isForced: false, follows: true, at: at(19)) == .renew(7))
         // Without a leader it serves as it is.
@@ -40,7 +40,7 @@ import Testing
         // A leader key goes a ttl after the last renewal, and not later.
         #expect(session.nextStep(isForced: true, at: at(10)) == .create(ttl: .seconds(30)))
         session.recordCreation(8, ttl: .seconds(30), sent: at(10), validity: .seconds(30))
-        #expect(session.interval == .seconds(10))
+        #expect(session.renewalInterval == .seconds(10))
         #expect(session.nextStep(isForced: true, at: at(12)) == .renew(8))
         #expect(session.nextStep(isForced: false, follows: true, at: at(15)) == .use(8))
         #expect(session.nextStep(isForced: false, follows: true, at: at(20)) == .create(ttl: .seconds(40)))

@@ -231,7 +231,7 @@ import Testing
             return
         }
         old.leaderObject = .auto
-        old.olderLock = nil
+        old.legacyLockObject = nil
         var new = old
         new.leaderObject = .lease
         let before = try await bench.store("old", .kubernetes(old))
@@ -265,14 +265,14 @@ import Testing
         logger.logLevel = .critical
         let folder = try await server.writeServiceAccount(of: pod)
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
-        settings.bypassesService = bypasses
+        settings.bypassesAPIService = bypasses
         let environment = [
             "KUBERNETES_SERVICE_HOST": server.service.host, "KUBERNETES_SERVICE_PORT": "\(server.service.port)",
         ]
         let access = try KubernetesAccess.find(settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
-            access: access, bypasses: bypasses, retriable: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
+            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
         let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
             namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemTime(), logger: logger)

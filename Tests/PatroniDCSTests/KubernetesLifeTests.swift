@@ -96,9 +96,9 @@ import Testing
     }
 
     @Test func `a watch that is refused comes back less and less often`() {
-        let pauses = [0, 1, 5, 8, 10, 11, 500].map { KubernetesStream.backoff(failures: $0, jitter: 0) }
+        let pauses = [0, 1, 5, 8, 10, 11, 500].map { KubernetesWatchState.backoff(failures: $0, jitter: 0) }
         #expect(pauses == [20, 40, 640, 5120, 20480, 30000, 30000].map { .milliseconds($0) })
-        #expect(KubernetesStream.backoff(failures: 11, jitter: 1) == .seconds(20))
+        #expect(KubernetesWatchState.backoff(failures: 11, jitter: 1) == .seconds(20))
     }
 
     @Test func `an older object counts when the server itself went back`() throws {
@@ -110,11 +110,11 @@ import Testing
         let asked = cache.changeCount
         // A watch was faster than the answer.
         cache.set(try object(95))
-        let wasOld = !cache.confirm(try object(92), since: asked)
+        let wasOld = !cache.applyResponse(try object(92), since: asked)
         #expect(wasOld && cache["x"]?.version == KeyVersion(95))
-        let wentBack = cache.confirm(try object(20), since: cache.changeCount)
+        let wentBack = cache.applyResponse(try object(20), since: cache.changeCount)
         #expect(wentBack && cache["x"]?.version == KeyVersion(20))
-        let isSame = !cache.confirm(try object(20), since: cache.changeCount)
+        let isSame = !cache.applyResponse(try object(20), since: cache.changeCount)
         #expect(isSame)
     }
 
@@ -140,7 +140,7 @@ import Testing
         let a = try await bench.store("a")
         #expect(await a.writeConfiguration(["ttl": 30], ifVersion: nil, by: bench.soon()).isWritten)
         #expect(await a.writeHistory(all, over: nil, by: bench.soon()).isWritten)
-        let stored = try #require(try await a.readNewest(by: bench.soon()).history)
+        let stored = try #require(try await a.readLatestCluster(by: bench.soon()).history)
         #expect(stored.current == all.current)
         #expect((100..<1000).contains(stored.rows.count))
 
@@ -150,11 +150,11 @@ import Testing
         let api = try #require(bench.kubernetes)
         try await api.patch(
             .configmaps, "\(bench.scope)-config", ["metadata": ["annotations": ["history": .string(long)]]])
-        let before = try await a.readNewest(by: bench.soon())
+        let before = try await a.readLatestCluster(by: bench.soon())
         let large: JSONObject = ["ttl": 30, "postgresql": ["pg_hba": .string(String(repeating: "x", count: 100_000))]]
         let version = try #require(before.configuration?.version)
         #expect(await a.writeConfiguration(large, ifVersion: version, by: bench.soon()).isWritten)
-        let after = try await a.readNewest(by: bench.soon())
+        let after = try await a.readLatestCluster(by: bench.soon())
         #expect(after.configuration?.values == large)
         #expect(after.history?.current == before.history?.current)
         await a.close()

@@ -84,7 +84,7 @@ import Testing
 
     @Test func `rights for an older lock are needed only beside a Lease`() {
         var settings = KubernetesSettings(labels: [])
-        settings.olderLock = .endpoints
+        settings.legacyLockObject = .endpoints
         func needsEndpoints() -> Bool {
             KubernetesPermission.needed(settings, cluster: ClusterID(namespace: "", scope: "demo"), namespace: "n")
                 .contains { $0.resource == "endpoints" }
@@ -97,15 +97,15 @@ import Testing
     @Test func aLeaseSaysTheSameAsAnnotations() {
         let time = WallTime(microseconds: 1_795_224_791_000_000)
         let written = LeaderRecord.claim(by: "a", over: nil, ttl: .seconds(20), at: time)
-        let (spec, rest) = LeaseSpec.split(written + [KubernetesEntry("optime", "5")])
-        #expect(rest == [KubernetesEntry("optime", "5")])
+        let (spec, rest) = LeaseSpec.split(written + [KubernetesMetadataEntry("optime", "5")])
+        #expect(rest == [KubernetesMetadataEntry("optime", "5")])
         #expect(spec["holderIdentity"] == "a")
         #expect(spec["leaseDurationSeconds"] == 20)
         #expect(spec["renewTime"]?.string?.hasSuffix(".000000Z") == true)
         let read = LeaseSpec(.object(spec)).annotations
         #expect(read["leader"] == "a")
         #expect(read["transitions"] == "0")
-        #expect(LeaseSpec.split([KubernetesEntry("leader", nil)]).spec["holderIdentity"] == .null)
+        #expect(LeaseSpec.split([KubernetesMetadataEntry("leader", nil)]).spec["holderIdentity"] == .null)
     }
 
     // MARK: the copy
@@ -172,9 +172,9 @@ import Testing
         var settings = KubernetesSettings(labels: [])
         settings.temporaryRoleLabel = "tmp"
         let labels = PodLabels(settings: settings)
-        #expect(labels.stale(in: ["role": "primary", "tmp": "primary"]).map(\.name) == ["role", "tmp"])
-        #expect(labels.stale(in: ["role": "replica", "tmp": "replica"]).isEmpty)
-        #expect(labels.stale(in: ["app": "primary"]).isEmpty)
+        #expect(labels.staleLeaderLabels(in: ["role": "primary", "tmp": "primary"]).map(\.name) == ["role", "tmp"])
+        #expect(labels.staleLeaderLabels(in: ["role": "replica", "tmp": "replica"]).isEmpty)
+        #expect(labels.staleLeaderLabels(in: ["app": "primary"]).isEmpty)
     }
 
     // MARK: names, subsets, servers
@@ -182,13 +182,13 @@ import Testing
     @Test func namesAndSelectorsAreThoseOfPatroni() {
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
         var names = KubernetesNames(ClusterID(namespace: "", scope: "demo"), settings: settings)
-        #expect(names.lock == "demo-leader")
+        #expect(names.lockName == "demo-leader")
         #expect([names.configuration, names.failover, names.sync] == ["demo-config", "demo-failover", "demo-sync"])
         #expect(names.selector == "application=patroni,cluster-name=demo")
         #expect(names.lockResource == .configmaps)
         settings.usesEndpoints = true
         names = KubernetesNames(ClusterID(namespace: "", scope: "demo", group: 2), settings: settings)
-        #expect(names.lock == "demo-2")
+        #expect(names.lockName == "demo-2")
         #expect(names.sync == "demo-2-sync")
         // The group is on the objects, and not in the question.
         #expect(names.selector == "application=patroni,cluster-name=demo")

@@ -80,7 +80,7 @@ struct KubernetesReconcileTests {
             ])
         _ = try await setup.store.readCluster(by: setup.bench.soon())
         #expect(try await setup.eventually { try setup.isProtected("-sync") })
-        #expect(try await setup.store.readNewest(by: setup.bench.soon()).sync.standbys.map(\.text) == ["y"])
+        #expect(try await setup.store.readLatestCluster(by: setup.bench.soon()).sync.standbys.map(\.text) == ["y"])
         #expect(try setup.server.get("endpoints", "\(setup.bench.scope)-failover") == nil)
         await setup.store.close()
     }

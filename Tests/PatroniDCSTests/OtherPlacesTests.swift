@@ -23,7 +23,7 @@ import Testing
         var all = AgentConfiguration(
             scope: bench.scope, name: "a", restAPI: RestAPISettings(listen: local, connectAddress: local),
             postgres: postgres, dcs: store ?? bench.settings)
-        all.otherStores = others
+        all.unusedDCSSettings = others
         return all
     }
 
@@ -35,7 +35,7 @@ import Testing
     /// The places that have the cluster.
     private func found(_ places: [AlternateLocation]) -> [AlternateLocation.Kind] {
         places.filter { place in
-            guard case .cluster(let cluster) = place.finding else { return false }
+            guard case .cluster(let cluster) = place.searchResult else { return false }
             return cluster.initialize.identifier == Self.identifier
         }.map(\.kind)
     }
@@ -68,7 +68,7 @@ import Testing
 
         let nowhere = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: try freePort())])
         let places = try await look(old, configuration(old, new.settings, others: [.etcd3(nowhere)]))
-        let silent = places.filter { if case .unreachable = $0.finding { true } else { false } }
+        let silent = places.filter { if case .unreachable = $0.searchResult { true } else { false } }
         #expect(silent.first?.kind == .dcs("etcd3", inUse: "embedded"))
         #expect(silent.first?.name.hasPrefix("etcd3 (127.0.0.1:") == true)
     }

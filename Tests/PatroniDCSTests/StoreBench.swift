@@ -80,7 +80,7 @@ final class StoreBench: Sendable {
                 bench.settings {
                     $0.usesEndpoints = kind == .endpoints || kind == .leaseAndEndpoints
                     if kind == .lease || kind == .leaseAndEndpoints { $0.leaderObject = .lease }
-                    if kind == .leaseAndEndpoints { $0.olderLock = .endpoints }
+                    if kind == .leaseAndEndpoints { $0.legacyLockObject = .endpoints }
                 })
         case .consul:
             directory = nil
@@ -248,12 +248,12 @@ extension KubernetesDCS {
     func raw(_ key: String, _ value: String, by deadline: Moment) async -> WriteOutcome {
         switch key {
         case "config", "history", "initialize":
-            await write(names.configuration, [KubernetesEntry(key, value)], if: .always, by: deadline)
-        case "failover": await write(names.failover, [KubernetesEntry("leader", value)], if: .always, by: deadline)
-        case "sync": await write(names.sync, [KubernetesEntry("quorum", value)], if: .always, by: deadline)
+            await write(names.configuration, [KubernetesMetadataEntry(key, value)], if: .always, by: deadline)
+        case "failover": await write(names.failover, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
+        case "sync": await write(names.sync, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
         case "status", "failsafe":
             await annotateLeaderObjects(
-                [KubernetesEntry(key == "status" ? "optime" : key, value)], by: deadline)
+                [KubernetesMetadataEntry(key == "status" ? "optime" : key, value)], by: deadline)
         default: .written(nil)
         }
     }

@@ -27,7 +27,7 @@ import Testing
         #expect(found[0]?.members.count == 1 && found[12]?.members.count == 1)
         #expect(found[12]?.configuration?.values["ttl"] == 42)
         // A group sees nobody but its own members.
-        #expect(try await worker.readNewest(by: bench.soon()).members.map(\.name) == ["b"])
+        #expect(try await worker.readLatestCluster(by: bench.soon()).members.map(\.name) == ["b"])
         #expect(await worker.deleteCluster(by: bench.soon()).isWritten)
         let left = try await groups.readGroups(by: bench.soon())
         #expect(left[0]?.leader?.name == "a" && left[12]?.leader == nil && left[12]?.configuration == nil)

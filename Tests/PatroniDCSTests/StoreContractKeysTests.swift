@@ -38,15 +38,15 @@ import Testing
     @Test(arguments: StoreKind.allCases) func aTimelineIsGivenOutOnce(kind: StoreKind) async throws {
         let bench = try await StoreBench(kind)
         let (a, b) = (try await bench.store("a"), try await bench.store("b"))
-        #expect(try await b.readNewest(by: bench.soon()).claimedTimeline == nil)
+        #expect(try await b.readLatestCluster(by: bench.soon()).claimedTimeline == nil)
         #expect(await a.claimTimeline(Timeline(2), after: nil, by: bench.soon()).isWritten)
         #expect(await b.claimTimeline(Timeline(2), after: nil, by: bench.soon()) == .conflict)
-        #expect(try await b.readNewest(by: bench.soon()).claimedTimeline == Timeline(2))
+        #expect(try await b.readLatestCluster(by: bench.soon()).claimedTimeline == Timeline(2))
         #expect(await b.claimTimeline(Timeline(3), after: Timeline(2), by: bench.soon()).isWritten)
         // What a has read is older.
         #expect(await a.claimTimeline(Timeline(3), after: Timeline(2), by: bench.soon()) == .conflict)
         #expect(await a.claimTimeline(Timeline(1), after: Timeline(2), by: bench.soon()) == .conflict)
-        #expect(try await a.readNewest(by: bench.soon()).claimedTimeline == Timeline(3))
+        #expect(try await a.readLatestCluster(by: bench.soon()).claimedTimeline == Timeline(3))
         #expect(await a.claimTimeline(Timeline(4), after: Timeline(3), by: bench.soon()).isWritten)
         // A number from elsewhere, which TimelineClaim passes over, must not end all promotions.
         #expect(await a.claimTimeline(Timeline(4_000_000_000), after: Timeline(4), by: bench.soon()).isWritten)
@@ -64,13 +64,13 @@ import Testing
         }
         let bench = try await StoreBench(kind)
         let (a, b) = (try await bench.store("a"), try await bench.store("b"))
-        #expect(try await a.readNewest(by: bench.soon()).history == nil)
+        #expect(try await a.readLatestCluster(by: bench.soon()).history == nil)
         #expect(await a.writeHistory(history(1), over: nil, by: bench.soon()).isWritten)
-        #expect(try await b.readNewest(by: bench.soon()).history == history(1))
+        #expect(try await b.readLatestCluster(by: bench.soon()).history == history(1))
         #expect(await b.writeHistory(history(2), over: history(1), by: bench.soon()).isWritten)
         // Its machine has slept since it read.
         #expect(await a.writeHistory(history(1), over: history(1), by: bench.soon()) == .conflict)
-        #expect(try await a.readNewest(by: bench.soon()).history == history(2))
+        #expect(try await a.readLatestCluster(by: bench.soon()).history == history(2))
         #expect(await a.writeHistory(history(1), over: history(1), by: bench.soon()) == .conflict)
         #expect(await a.writeHistory(history(3), over: history(2), by: bench.soon()).isWritten)
         await a.close()

@@ -14,7 +14,7 @@ import Testing
     private static let after = SyncState(leader: "b", quorum: 0, standbys: [])
 
     private func version(_ store: any DCSClient, _ bench: StoreBench) async throws -> KeyVersion {
-        try #require(try await store.readNewest(by: bench.soon()).sync.version)
+        try #require(try await store.readLatestCluster(by: bench.soon()).sync.version)
     }
 
     @Test(arguments: StoreKind.allCases) func theKeyOfALivingLeaderGoesWithSync(kind: StoreKind) async throws {
@@ -24,7 +24,7 @@ import Testing
         #expect(await a.writeSync(Self.before, ifVersion: nil, by: bench.soon()).isWritten)
         let version = try await version(b, bench)
         #expect(await b.takeOver(Self.after, ifVersion: version, by: bench.soon()).isHeld)
-        let cluster = try await a.readNewest(by: bench.soon())
+        let cluster = try await a.readLatestCluster(by: bench.soon())
         #expect(cluster.leader?.name == "b")
         #expect(cluster.sync.unversioned == Self.after)
         // The one who was replaced learns of it, and can't take it back.
@@ -43,7 +43,7 @@ import Testing
         // The same content: what counts is that somebody lives who has written it.
         #expect(await a.writeSync(Self.before, ifVersion: version, by: bench.soon()).isWritten)
         #expect(await b.takeOver(Self.after, ifVersion: version, by: bench.soon()).outcome == .lostTo(nil))
-        let cluster = try await b.readNewest(by: bench.soon())
+        let cluster = try await b.readLatestCluster(by: bench.soon())
         #expect(cluster.leader?.name == "a")
         #expect(cluster.sync.unversioned == Self.before)
         #expect(cluster.sync.version != version)
@@ -59,14 +59,14 @@ import Testing
         )
         #expect(await a.acquireLeader(by: bench.soon()).isHeld)
         #expect(await a.writeSuccessors(list, ifVersion: nil, by: bench.soon()).isWritten)
-        let seen = try await b.readNewest(by: bench.soon())
+        let seen = try await b.readLatestCluster(by: bench.soon())
         #expect(seen.successors.with(nil) == list && seen.sync.isEmpty)
         let old = try #require(seen.successors.version)
         #expect(await a.writeSuccessors(list, ifVersion: old, by: bench.soon()).isWritten)
         #expect(await b.takeOver(from: "a", writing: own, ifVersion: old, by: bench.soon()).outcome == .lostTo(nil))
-        let newest = try #require(try await b.readNewest(by: bench.soon()).successors.version)
+        let newest = try #require(try await b.readLatestCluster(by: bench.soon()).successors.version)
         #expect(await b.takeOver(from: "a", writing: own, ifVersion: newest, by: bench.soon()).isHeld)
-        let cluster = try await a.readNewest(by: bench.soon())
+        let cluster = try await a.readLatestCluster(by: bench.soon())
         #expect(cluster.leader?.name == "b" && cluster.successors.with(nil) == own && cluster.sync.isEmpty)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo("b"))
         #expect(await a.writeSuccessors(list, ifVersion: newest, by: bench.soon()) == .conflict)
@@ -98,7 +98,7 @@ import Testing
             return try await group.reduce(into: [LeaderLockResponse]()) { $0.append($1) }
         }
         #expect(answers.count { $0.isHeld } == 1, "\(answers)")
-        let cluster = try await a.readNewest(by: bench.soon())
+        let cluster = try await a.readLatestCluster(by: bench.soon())
         #expect(cluster.leader?.name == cluster.sync.leader)
         await a.close()
     }

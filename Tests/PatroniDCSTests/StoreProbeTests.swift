@@ -43,7 +43,7 @@ import Testing
                 let rights = try await probe(server) {
                     $0.usesEndpoints = usesEndpoints
                     $0.leaderObject = leader
-                    $0.bypassesService = true
+                    $0.bypassesAPIService = true
                 }
                 guard case .known(let missing, let all, let account) = rights else {
                     Issue.record("\(rights)")
@@ -61,7 +61,7 @@ import Testing
         let server = try await KubernetesTestServer.start()
         server.take("patch", "pods")
         server.take("get", "endpoints", name: "kubernetes")
-        let rights = try await probe(server) { $0.bypassesService = true }
+        let rights = try await probe(server) { $0.bypassesAPIService = true }
         await server.stop()
         guard case .known(let missing, _, let account) = rights else {
             Issue.record("\(rights)")

@@ -50,11 +50,11 @@ struct ZooKeeperRightsTests {
         try await Self.close("/", leaving: 0, line)
 
         let store = try await bench.store("a")
-        #expect(try await store.readNewest(by: bench.soon()).leader == nil)
+        #expect(try await store.readLatestCluster(by: bench.soon()).leader == nil)
         #expect(await store.publishMember(["state": "running"], by: bench.soon()).isWritten)
         #expect(await store.acquireLeader(by: bench.soon()).isHeld)
         #expect(await store.renewLeader(by: bench.soon()).isHeld)
-        #expect(try await store.readNewest(by: bench.soon()).leader?.name == "a")
+        #expect(try await store.readLatestCluster(by: bench.soon()).leader?.name == "a")
         #expect(await store.releaseLeader(position: LSN(7), by: bench.soon()).isWritten)
         await store.close()
         await admin.closeSession(by: bench.soon())

@@ -49,12 +49,12 @@ import Testing
         #expect(try await others.send([take], by: bench.soon())[0].error == ZooKeeperError.exists.rawValue)
         let leader = try await others.send([.value("\(folder)/leader")], by: bench.soon())[0]
         #expect(leader.value == "ours")
-        #expect(leader.state?.owner != 0)
+        #expect(leader.state?.ephemeralOwner != 0)
         #expect(leader.state?.version == 0)
         let config = await ours.writeConfiguration(["ttl": 30], ifVersion: nil, by: bench.soon())
         let written = try await others.send([.value("\(folder)/config")], by: bench.soon())[0]
-        #expect(config == .written(KeyVersion(try #require(written.state).written)))
-        #expect(written.state?.owner == 0)
+        #expect(config == .written(KeyVersion(try #require(written.state).modificationZxid)))
+        #expect(written.state?.ephemeralOwner == 0)
         await others.closeSession(by: bench.soon())
         await ours.close()
     }
@@ -67,7 +67,7 @@ import Testing
         func made(_ value: JSONObject) async throws -> Int64? {
             #expect(await ours.publishMember(value, by: bench.soon()).isWritten)
             let path = "/service/\(bench.scope)/members/a"
-            return try await theirs.send([.state(path)], by: bench.soon())[0].state?.created
+            return try await theirs.send([.state(path)], by: bench.soon())[0].state?.creationZxid
         }
         let first = try await made(["state": "running", "xlog_location": 1])
         #expect(first != nil)
@@ -126,7 +126,7 @@ import Testing
         #expect(await a.renewLeader(by: bench.briefly(1)).isUnknown)
         for number in servers.endpoints.indices { try servers.start(number) }
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
-        #expect(try await b.readNewest(by: bench.soon()).leader?.version == version)
+        #expect(try await b.readLatestCluster(by: bench.soon()).leader?.version == version)
         await a.close()
         await b.close()
     }
@@ -156,7 +156,7 @@ import Testing
         settings.root = "/databases/\(bench.scope)"
         settings.authData = [.init(scheme: "digest", secret: "a:secret")]
         // What the server makes of the login, whatever that is.
-        settings.grants = [.init(permissions: 31, scheme: "auth", name: "")]
+        settings.aclEntries = [.init(permissions: 31, scheme: "auth", name: "")]
         let a = try await bench.store("a", .zookeeper(settings))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.publishMember(["state": "running"], by: bench.soon()).isWritten)
@@ -166,7 +166,7 @@ import Testing
         let path = "\(settings.root)/service/\(bench.scope)/leader"
         await #expect(throws: RequestFailure.self) { _ = try await stranger.send([.value(path)], by: bench.soon()) }
         settings.authData = []
-        settings.grants = [.everybody]
+        settings.aclEntries = [.everybody]
         let nobody = try await bench.store("b", .zookeeper(settings))
         guard case .unknown(let failure) = await nobody.acquireLeader(by: bench.soon()) else {
             Issue.record("a leader without the right to write")
@@ -184,7 +184,7 @@ import Testing
         let servers = try await ZooKeeperServers(usesTLS: true)
         let bench = try await StoreBench(.zookeeper)
         var settings = servers.settings
-        settings.grants = [.init(permissions: 31, scheme: "x509", name: "CN=client")]
+        settings.aclEntries = [.init(permissions: 31, scheme: "x509", name: "CN=client")]
         let a = try await bench.store("a", .zookeeper(settings))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)

@@ -216,7 +216,7 @@ import Testing
 
     @Test func `headers have a limit, in size and in number`() async throws {
         try await withServer {
-            $0.limits.head = 4096
+            $0.limits.maximumHeadSize = 4096
         } _: { rig in
             for request in [
                 "GET / HTTP/1.1\r\nX: \(String(repeating: "x", count: 5000))\r\n\r\n",
@@ -240,7 +240,7 @@ import Testing
 
     @Test func `an endless body is cut off at the limit, and the client can read why`() async throws {
         try await withServer {
-            $0.limits.body = 100_000
+            $0.limits.maximumBodySize = 100_000
         } _: { rig in
             let client = try await RawClient(rig.port)
             client.push("POST /later HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -304,7 +304,7 @@ import Testing
 
     @Test func `with too many connections those go that have been silent longest`() async throws {
         try await withServer {
-            $0.limits.connections = 10
+            $0.limits.maximumConnections = 10
         } _: { rig in
             var silent: [RawClient] = []
             for _ in 0..<15 { silent.append(try await RawClient(rig.port)) }
@@ -319,7 +319,7 @@ import Testing
 
     @Test func `at the limit of connections an idle one makes room, a busy one does not`() async throws {
         try await withServer {
-            $0.limits.connections = 2
+            $0.limits.maximumConnections = 2
         } _: { rig in
             let idle = try await RawClient(rig.port)
             try await idle.send("GET /at-once HTTP/1.1\r\n\r\n")

@@ -33,7 +33,7 @@ private final class ScriptedResolver: Sendable {
         _ http: HTTPTransport, _ host: String, _ rig: Rig, timeout: Duration = .seconds(60), allowance: Duration = .zero
     ) async throws -> Int {
         var request = HTTPRequest(.get, "http://\(host):\(rig.port)/at-once")
-        request.lookupAllowance = allowance
+        request.maximumDNSDelay = allowance
         return try await http.send(request, by: SystemTime().now + timeout).status
     }
 

@@ -15,7 +15,7 @@ import Testing
     @Test func `a list of one backup`() throws {
         let backup = try WALEBackup(list: "\(Self.names)\n\(Self.row)\n")
         #expect(backup.size == 1000)
-        #expect(backup.start == LSN("1/A000028"))
+        #expect(backup.startLSN == LSN("1/A000028"))
     }
 
     @Test func `none, several, and what can't be read`() {

@@ -171,8 +171,8 @@ import Testing
 
     private func answer(of fencer: Fencer) async -> Bool? {
         let end = time.now + .seconds(30)
-        while fencer.seesServer == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(1)) }
-        return fencer.seesServer
+        while fencer.canKillPostmaster == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(1)) }
+        return fencer.canKillPostmaster
     }
 
     @Test
@@ -185,7 +185,7 @@ import Testing
         #expect(children.count == 2 && others.count == 2)
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
-        #expect(fencer.seesServer == nil)
+        #expect(fencer.canKillPostmaster == nil)
         fencer.setPostmaster(server)
         #expect(await answer(of: fencer) == true)
         fencer.setDeadline(time.now + .milliseconds(50))
@@ -221,7 +221,7 @@ import Testing
         let (stranger, children) = try await disguisedServer()
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
-        fencer.setPostmaster(FencerSharedMemory.Server(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
+        fencer.setPostmaster(FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))

@@ -137,9 +137,9 @@ import Testing
         let (handler, writer) = LogSystem.handler(label: "x", options: options)
         let logger = Logger(label: "x", factory: { _ in handler })
         logger.error("the first is taken")
-        while writer.backlog.waiting > 0 { DedicatedThread.pause(.milliseconds(1)) }
+        while writer.backlog.queuedLineCount > 0 { DedicatedThread.pause(.milliseconds(1)) }
         for number in 1...5 { logger.error("line \(number)") }
-        #expect(writer.backlog == LogBacklog(waiting: 3, lost: 2))
+        #expect(writer.backlog == LogBacklog(queuedLineCount: 3, droppedLineCount: 2))
 
         let reader = open(path, O_RDONLY)
         var text = ""

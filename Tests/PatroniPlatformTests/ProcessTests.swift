@@ -136,14 +136,14 @@ import Testing
                 done.withLock { $0 += 1 }
             }
         }
-        #expect(threads.count == 5)
+        #expect(threads.threadCount == 5)
         for _ in 0..<5 { gate.signal() }
         let end = time.now + .seconds(100)
-        while threads.count > 1 || done.withLock({ $0 }) < 5, time.now < end {
+        while threads.threadCount > 1 || done.withLock({ $0 }) < 5, time.now < end {
             await time.sleep(until: time.now + .milliseconds(5))
         }
         #expect(done.withLock { $0 } == 5)
-        #expect(threads.count == 1)
+        #expect(threads.threadCount == 1)
         // The one that stays, and those that are leaving just now.
         for number in 1...200 {
             threads.run { done.withLock { $0 += 1 } }

@@ -71,12 +71,12 @@ import Testing
             var settings = BootstrapSettings()
             settings.initdb = [ToolOption("pgdata", "/elsewhere"), ToolOption("pwfile", "/etc/passwd")]
             await #expect(throws: BootstrapError.forbiddenOptions(tool: "initdb", ["pgdata", "pwfile"])) {
-                try await Bootstrap(server: member.server, settings: settings, programs: member.programs).run(
+                try await Bootstrap(server: member.server, settings: settings, binaries: member.programs).run(
                     by: soon())
             }
             settings.initdb = [ToolOption("encoding", "nonsense")]
             do {
-                try await Bootstrap(server: member.server, settings: settings, programs: member.programs).run(
+                try await Bootstrap(server: member.server, settings: settings, binaries: member.programs).run(
                     by: soon())
                 Issue.record("initdb accepted nonsense")
             } catch let error as BootstrapError {
@@ -99,27 +99,27 @@ import Testing
                 """
                 #!/bin/sh
                 echo "$@" > \(member.directory)/arguments
-                cp -a \(source.server.files.data) \(member.server.files.data)
+                cp -a \(source.server.files.dataDirectory) \(member.server.files.dataDirectory)
                 """, mode: 0o755)
             var settings = BootstrapSettings()
             settings.method = "restore"
             settings.methods = ["restore": ["command": .string(script), "label": "x y", "no_params": false]]
-            let bootstrap = Bootstrap(server: member.server, settings: settings, programs: member.programs)
+            let bootstrap = Bootstrap(server: member.server, settings: settings, binaries: member.programs)
             #expect(bootstrap.plan.isCustom)
             try await bootstrap.run(by: soon())
             #expect(
                 try FileReading.text(FilePath(member.directory + "/arguments"))
-                    == "--scope=test --datadir=\(member.server.files.data) --label=x y\n")
+                    == "--scope=test --datadir=\(member.server.files.dataDirectory) --label=x y\n")
 
             // Nobody knows the restored cluster's passwords: local trust, until they have been set.
-            let first = bootstrap.firstConfiguration(member.parameters)
+            let first = bootstrap.firstStartConfiguration(member.parameters)
             _ = try await member.configuration.apply(first)
             let postmaster = try await Postmaster.start(
-                ServerParameters.launch(member.server, member.parameters), programs: member.programs)
+                ServerParameters.launch(member.server, member.parameters), binaries: member.programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             var trusted = member.superuser
             trusted["password"] = nil
-            try await BootstrapUsers(server: member.server, programs: member.programs).create(
+            try await BootstrapUsers(server: member.server, binaries: member.programs).create(
                 trusted, hook: nil, by: soon())
             try await member.configuration.saveBackups(member.parameters)
             let change = try await bootstrap.finish(member.parameters)
@@ -147,7 +147,7 @@ import Testing
             #expect(rows.count > 300)
             let known = await ConfiguredValues.supportedSettings(member.programs, by: soon())
             for row in rows {
-                guard let name = row[0], let value = row[1], !ParameterRules.isRecovery(name) else { continue }
+                guard let name = row[0], let value = row[1], !ParameterRules.isRecoverySetting(name) else { continue }
                 // Some have no value that one may write before the server has started.
                 if value.isEmpty || ["wal_sync_method", "shared_memory_type"].contains(name) { continue }
                 let checked = ParameterRules.check(name, value, version: version, isKnownToServer: known.contains)
@@ -177,7 +177,7 @@ import Testing
         let (root, data) = try spread()
         #expect(
             try await DataDirectoryRemoval.remove(FilePath(data))
-                == .removedExcept(["\(root)/space/other is not of this database and stays"]))
+                == .removedLeavingOtherFiles(["\(root)/space/other is not of this database and stays"]))
         #expect(!FileReading.exists(FilePath(data)))
         #expect(try FileReading.names(in: FilePath("\(root)/wal")) == [])
         #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])

@@ -52,7 +52,7 @@ private func layOut(_ entries: [String]) throws -> String {
         let root = try layOut(files)
         #expect(IncompleteDataDirectory.isAbandoned(FilePath("\(root)/data")) == isUnfinished)
         if isUnfinished {
-            let reader = ControlDataReader(dataDirectory: FilePath("\(root)/data"), programs: installedPrograms)
+            let reader = ControlDataReader(dataDirectory: FilePath("\(root)/data"), binaries: installedPrograms)
             #expect(await reader.inspect(by: soon()) == .empty)
             #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
             #expect(try FileReading.names(in: FilePath(root)) == [])
@@ -87,7 +87,7 @@ private func layOut(_ entries: [String]) throws -> String {
         let place = try #require(FileReading.realPath(FilePath("\(root)/other")))
         #expect(
             try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
-                == .removedExcept(["\(root)/space belongs to the database in \(place): it stays as it is"]))
+                == .removedLeavingOtherFiles(["\(root)/space belongs to the database in \(place): it stays as it is"]))
         #expect(
             FileReading.exists(FilePath("\(root)/space/PG_15_1/5/1")) && !FileReading.exists(FilePath("\(root)/data")))
         try FileTree.remove(FilePath(root))
@@ -135,7 +135,7 @@ private struct BrieflySleepingTime: TimeSource {
             let mapping = "\(far)=\(settings.dataDirectory)-far"
             settings.methods["basebackup"] = .array([["tablespace-mapping": .string(mapping)]])
         }
-        let here = two.server.files.data.appendingSuffix("-far")
+        let here = two.server.files.dataDirectory.appendingSuffix("-far")
         try await withMembers(one, two) {
             try await one.bootstrap()
             try await one.value("CREATE TABLESPACE far LOCATION '\(far)'")
@@ -154,7 +154,7 @@ private struct BrieflySleepingTime: TimeSource {
             programs.programNames["pg_basebackup"] = String(repeating: "../", count: 20) + script.dropFirst()
             let creation = ReplicaCreation(two.server, programs, logger: testLogger, time: BrieflySleepingTime())
             #expect(try await creation.create(from: one.endpoint) == "basebackup")
-            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CloneMarker.path(two.server.files.data)))
+            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CloneMarker.path(two.server.files.dataDirectory)))
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             #expect(try await two.value("SELECT count(*) FROM t") == "100")

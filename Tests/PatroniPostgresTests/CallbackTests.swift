@@ -32,11 +32,11 @@ import Testing
             let command = "/bin/sh -c 'echo \"$@\" >> \(directory)/log' sh first"
             let callbacks = scripts(["on_start": command, "on_role_change": command])
             await callbacks.didStart(as: .replica)
-            await callbacks.drain()
+            await callbacks.waitForCallbacks()
             await callbacks.didChangeRole(to: .promoted)
-            await callbacks.drain()
+            await callbacks.waitForCallbacks()
             await callbacks.didStop(as: .primary)
-            await callbacks.drain()
+            await callbacks.waitForCallbacks()
             let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(
                 log
@@ -56,7 +56,7 @@ import Testing
                 try FileReading.text(FilePath(directory + "/log")).contains("quick on_reload")
             }
             await callbacks.didChangeRole(to: .primary)
-            await callbacks.drain()
+            await callbacks.waitForCallbacks()
             let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(
                 log == "begun\nquick on_reload\nquick on_role_change\n")

@@ -116,13 +116,13 @@ import Testing
         CitusTopology(group: group, primary: Endpoint(host: primary, port: 1))
     }
 
-    private func notice(_ kind: CitusNotice.Kind, _ group: Int) -> CitusNotice {
-        CitusNotice(kind, group: group, leader: "a", timeout: .seconds(30), cooldown: .seconds(10))
+    private func notice(_ kind: CitusWorkerNotification.Kind, _ group: Int) -> CitusWorkerNotification {
+        CitusWorkerNotification(kind, group: group, leader: "a", timeout: .seconds(30), cooldown: .seconds(10))
     }
 
     /// The group and the notice of the order that comes next.
     private func next(_ keeper: CitusUpdateQueue, at now: Moment) -> CitusUpdateQueue.Update? {
-        if case .change(let order) = keeper.next(at: now) { order } else { nil }
+        if case .change(let order) = keeper.nextStep(at: now) { order } else { nil }
     }
 
     @Test func `a handover holds the transaction open, and nobody else gets in between`() throws {
@@ -131,13 +131,13 @@ import Testing
         let first = try #require(next(keeper, at: start))
         #expect(first.hidesPrimary && first.keepsTransactionOpen)
         keeper.finish(first, isOpen: true, at: start)
-        keeper.reconcile([topology(0), topology(1), topology(2)], seen: start + .seconds(1))
-        #expect(keeper.next(at: start + .seconds(1)) == .wait(until: start + .seconds(30)))
+        keeper.reconcile([topology(0), topology(1), topology(2)], readAt: start + .seconds(1))
+        #expect(keeper.nextStep(at: start + .seconds(1)) == .wait(until: start + .seconds(30)))
         _ = keeper.enqueue(notice(.beforePromote, 1), topology(1, "b"), at: start + .seconds(2))
         let second = try #require(next(keeper, at: start + .seconds(2)))
         #expect(!second.hidesPrimary && second.keepsTransactionOpen)
         keeper.finish(second, isOpen: true, at: start + .seconds(2))
-        #expect(keeper.next(at: start + .seconds(3)) == .wait(until: start + .seconds(32)))
+        #expect(keeper.nextStep(at: start + .seconds(3)) == .wait(until: start + .seconds(32)))
         _ = keeper.enqueue(notice(.afterPromote, 1), topology(1, "b"), at: start + .seconds(4))
         let last = try #require(next(keeper, at: start + .seconds(4)))
         #expect(!last.keepsTransactionOpen)
@@ -150,22 +150,22 @@ import Testing
         var keeper = CitusUpdateQueue()
         _ = keeper.enqueue(notice(.beforeDemote, 1), topology(1), at: start)
         keeper.finish(try #require(next(keeper, at: start)), isOpen: true, at: start)
-        #expect(keeper.next(at: start + .seconds(30)) == .rollBack)
+        #expect(keeper.nextStep(at: start + .seconds(30)) == .rollBack)
         keeper.clearTransaction()
-        #expect(keeper.next(at: start + .seconds(30)) == .idle)
-        keeper.reconcile([topology(1)], seen: start + .seconds(31))
+        #expect(keeper.nextStep(at: start + .seconds(30)) == .idle)
+        keeper.reconcile([topology(1)], readAt: start + .seconds(31))
         #expect(next(keeper, at: start + .seconds(31))?.notice == nil)
     }
 
     @Test func `what a worker says counts more than an older look at the store`() throws {
         var keeper = CitusUpdateQueue()
         _ = keeper.enqueue(notice(.afterPromote, 1), topology(1, "b"), at: start)
-        keeper.reconcile([topology(1, "a")], seen: start + .seconds(1))
+        keeper.reconcile([topology(1, "a")], readAt: start + .seconds(1))
         let order = try #require(next(keeper, at: start))
         #expect(order.desired == topology(1, "b") && keeper.updates.count == 1)
         keeper.finish(order, isOpen: false, at: start + .seconds(2))
-        keeper.reconcile([topology(1, "a")], seen: start - .seconds(1))
-        #expect(keeper.next(at: start + .seconds(2)) == .idle)
+        keeper.reconcile([topology(1, "a")], readAt: start - .seconds(1))
+        #expect(keeper.nextStep(at: start + .seconds(2)) == .idle)
     }
 }
 
@@ -186,7 +186,7 @@ import Testing
         #expect(!IgnoredSlots(Cluster(), citusDatabase: "other").matches(slot, isPrimary: true))
         #expect(!IgnoredSlots(Cluster()).matches(slot))
         let actions = SlotPlan.actions(
-            wanted: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayCleanHorizons: false,
+            desired: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayCleanHorizons: false,
             isPrimary: true)
         #expect(actions.isEmpty == isTheirs)
     }

@@ -67,9 +67,9 @@ private final class Client: Sendable {
     }
 
     private func notice(
-        _ kind: CitusNotice.Kind, _ leader: MemberName, patience: Duration = .seconds(300)
-    ) -> CitusNotice {
-        CitusNotice(kind, group: 1, leader: leader, timeout: patience, cooldown: .seconds(10))
+        _ kind: CitusWorkerNotification.Kind, _ leader: MemberName, patience: Duration = .seconds(300)
+    ) -> CitusWorkerNotification {
+        CitusWorkerNotification(kind, group: 1, leader: leader, timeout: patience, cooldown: .seconds(10))
     }
 
     @Test func `a client that writes all the time sees no error while a worker hands over`() async throws {

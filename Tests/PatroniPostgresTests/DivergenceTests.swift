@@ -14,7 +14,7 @@ import Testing
 
     private static func lsn(_ text: String) -> LSN { LSN(text) ?? .zero }
 
-    static let cases: [(LocalPosition, Timeline, DivergenceVerdict?, String)] = [
+    static let cases: [(LocalWALEnd, Timeline, DivergenceVerdict?, String)] = [
         (.standby(Timeline(3), replayed: lsn("0/6000000")), Timeline(3), .notDiverged, "the leader's own timeline"),
         (.standby(Timeline(4), replayed: lsn("0/1000000")), Timeline(3), nil, "a newer timeline"),
         (.standby(Timeline(2), replayed: lsn("0/5000000")), Timeline(3), .notDiverged, "replayed up to the switch"),
@@ -30,10 +30,10 @@ import Testing
     private static let forked = TimelineHistory(
         historyFile: "1\t0/3000000\tno recovery target specified\n2\t0/4000000\tno recovery target specified\n")
 
-    private func isForked(_ verdict: DivergenceVerdict) -> Bool { if case .forked = verdict { true } else { false } }
+    private func isForked(_ verdict: DivergenceVerdict) -> Bool { if case .conflictingTimeline = verdict { true } else { false } }
 
     @Test func `a timeline of the same number that began elsewhere is another one`() {
-        let local = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
+        let local = LocalWALEnd.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         func judge(_ own: TimelineHistory?) -> DivergenceVerdict {
             DivergenceCheck.evaluate(local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: own)
         }
@@ -53,16 +53,16 @@ import Testing
     }
 
     @Test func `a former primary never finds somebody else on the timeline that it began`() {
-        let local = LocalPosition.formerPrimary(Timeline(3), checkpoint: Self.lsn("0/6000000"))
+        let local = LocalWALEnd.formerPrimary(Timeline(3), checkpoint: Self.lsn("0/6000000"))
         let verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: Self.history)
         #expect(isForked(verdict))
-        let first = LocalPosition.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
+        let first = LocalWALEnd.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
         #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), history: nil) == .notDiverged)
     }
 
     @Test func `only what both should have of our timeline is worth comparing`() {
-        func shared(_ local: LocalPosition, _ leader: UInt32, _ end: String? = nil) -> TimelineRange? {
+        func shared(_ local: LocalWALEnd, _ leader: UInt32, _ end: String? = nil) -> TimelineRange? {
             DivergenceCheck.lastCommonRange(
                 local, leaderTimeline: Timeline(leader), history: Self.history, ownHistory: nil,
                 leaderEnd: end.map(Self.lsn))
@@ -70,14 +70,14 @@ import Testing
         func part(_ timeline: UInt32, _ begin: String, _ end: String) -> TimelineRange {
             TimelineRange(timeline: Timeline(timeline), begin: Self.lsn(begin), end: Self.lsn(end))
         }
-        let ahead = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
+        let ahead = LocalWALEnd.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         #expect(shared(ahead, 3, "0/7000000") == part(3, "0/5000000", "0/6000000"))
         #expect(shared(ahead, 3, "0/5800000") == part(3, "0/5000000", "0/5800000"))
-        let behind = LocalPosition.standby(Timeline(2), replayed: Self.lsn("0/6000000"))
+        let behind = LocalWALEnd.standby(Timeline(2), replayed: Self.lsn("0/6000000"))
         #expect(shared(behind, 3) == part(2, "0/3000000", "0/5000000"))
-        let first = LocalPosition.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
+        let first = LocalWALEnd.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
         #expect(shared(first, 3) == part(1, "0/0", "0/2000000"))
-        let newer = LocalPosition.standby(Timeline(4), replayed: Self.lsn("0/6000000"))
+        let newer = LocalWALEnd.standby(Timeline(4), replayed: Self.lsn("0/6000000"))
         #expect(shared(newer, 3) == part(2, "0/3000000", "0/5000000"))
         // We have left the leader's timeline, or another one that began at the same place.
         let own = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/5000000\tx\n3\t0/5900000\tx\n")
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test func `what was received and not replayed has to be the leader's too`() {
-        let local = LocalPosition.standby(Timeline(1), replayed: Self.lsn("0/2000000"))
+        let local = LocalWALEnd.standby(Timeline(1), replayed: Self.lsn("0/2000000"))
         func unreplayed(_ newest: UInt32, _ file: String, leader: UInt32 = 3) -> [TimelineRange]? {
             DivergenceCheck.unreplayedRanges(
                 after: local, newest: Timeline(newest), TimelineHistory(historyFile: file),
@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test func `an ancestor of the same number that began elsewhere can be rewound`() {
-        let local = LocalPosition.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
+        let local = LocalWALEnd.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         let later = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/5000000\tx\n3\t0/7000000\tx\n")
         guard
             case .diverged = DivergenceCheck.evaluate(
@@ -151,7 +151,7 @@ import Testing
 
     @Test(arguments: cases)
     func `the end of the local log against the leader's history`(
-        _ local: LocalPosition, _ leader: Timeline, _ expected: DivergenceVerdict?, _ name: String
+        _ local: LocalWALEnd, _ leader: Timeline, _ expected: DivergenceVerdict?, _ name: String
     ) {
         let verdict = DivergenceCheck.evaluate(local, leaderTimeline: leader, history: Self.history)
         if let expected {
@@ -198,20 +198,20 @@ import Testing
     private func unexpected() -> SystemIdentifier { preconditionFailure("a system identifier") }
 
     @Test func `a stopped primary ends with its checkpoint, a standby where it replayed to`() {
-        #expect(LocalPosition(control(.shutDown)) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
-        #expect(LocalPosition(control(.shutDownInRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
-        #expect(LocalPosition(control(.inArchiveRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
+        #expect(LocalWALEnd(control(.shutDown)) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
+        #expect(LocalWALEnd(control(.shutDownInRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
+        #expect(LocalWALEnd(control(.inArchiveRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
     }
 
     @Test func `recovery that recovered nothing yet leaves a primary`() {
         var control = control(.inArchiveRecovery)
         control.minimumRecoveryEnd = .zero
-        #expect(LocalPosition(control) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
+        #expect(LocalWALEnd(control) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
     }
 
     @Test(arguments: [ControlState.inProduction, .inCrashRecovery, .shuttingDown, .startingUp])
     func `after a crash nobody knows`(_ state: ControlState) {
-        #expect(LocalPosition(control(state)) == nil)
+        #expect(LocalWALEnd(control(state)) == nil)
     }
 }
 

@@ -85,15 +85,15 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             let files = member.server.files
-            try FileTree.create(files.data)
+            try FileTree.create(files.dataDirectory)
             try AtomicFile.write(files.automaticConfiguration, "work_mem = 64\r\nprimary_conninfo = 'host=x'\r\n")
-            #expect(try ServerFileWriter(files: files).stripAutomaticConfiguration())
+            #expect(try ServerFileWriter(files: files).removeRecoverySettingsFromAutoConf())
             #expect(try FileReading.text(files.automaticConfiguration) == "work_mem = 64\r\n")
         }
     }
 
     @Test(arguments: ["password=\u{301}secret x", "password='a\\\u{301}' x", "postgres://u:secret@\u{301}h/db"])
     func `a password is redacted next to a combining mark`(_ text: String) {
-        #expect(["password=*** x", "postgres://\u{301}h/db"].contains(Redaction.text(text)))
+        #expect(["password=*** x", "postgres://\u{301}h/db"].contains(Redaction.redactText(text)))
     }
 }

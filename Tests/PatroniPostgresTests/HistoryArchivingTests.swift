@@ -34,7 +34,7 @@ import Testing
         try await new.startFollowing(old)
         try await new.catchUp(with: old)
         // As long as it streams it looks at no history: as root, tests write what it may not read for a moment.
-        let (wal, skipped) = (new.server.files.wal, (2...last).map { Timeline($0) })
+        let (wal, skipped) = (new.server.files.walDirectory, (2...last).map { Timeline($0) })
         try SkippedTimelines.write(skipped, leaving: Timeline(1), in: wal)
         for timeline in skipped { giveToServer(HistoryFile.path(of: timeline, in: wal).string) }
         try await old.stop()
@@ -127,8 +127,8 @@ import Testing
             listenAddresses: "", port: 0, connectAddress: Endpoint(host: "", port: 0), dataDirectory: FilePath(data),
             passfile: ""
         )
-        let programs = PostgresPrograms(binDirectory: "")
-        try await body(OfflineWALArchiver(files: ServerFiles(settings), programs: programs, logger: testLogger))
+        let programs = PostgresBinaries(binDirectory: "")
+        try await body(OfflineWALArchiver(files: ServerFiles(settings), binaries: programs, logger: testLogger))
     }
 
     private func marks() throws -> [String] { try FileReading.names(in: FilePath(data + "/pg_wal/archive_status")) }
@@ -147,7 +147,7 @@ import Testing
     @Test func `histories wait for the archive as segments do, and are not forgotten`() async throws {
         try await withWaitingFiles { archiving in
             #expect(await archiving.pendingFiles() == [history, segment])
-            await archiving.clearStatus()
+            await archiving.clearArchiveStatus()
             var marks = try marks()
             #expect(marks == [history + ".ready"])
             await archiving.archiveReady("cp %p archived.%f", by: soon())

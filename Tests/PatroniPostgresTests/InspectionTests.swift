@@ -167,7 +167,7 @@ import Testing
     @Test func `empty, unreadable and inaccessible are three things`() async throws {
         try await withServer { server in
             let path = server.directory + "/other"
-            let reader = ControlDataReader(dataDirectory: FilePath(path), programs: server.programs)
+            let reader = ControlDataReader(dataDirectory: FilePath(path), binaries: server.programs)
             #expect(await reader.inspect(by: soon()) == .empty)
             try FileTree.create(FilePath(path + "/lost+found"))
             try await server.write(path + "/.hidden", "")
@@ -178,7 +178,7 @@ import Testing
                 return
             }
             #expect(reason.contains("global/pg_control: No such file or directory"))
-            let inside = ControlDataReader(dataDirectory: FilePath(path + "/PG_VERSION/x"), programs: server.programs)
+            let inside = ControlDataReader(dataDirectory: FilePath(path + "/PG_VERSION/x"), binaries: server.programs)
             guard case .inaccessible = await inside.inspect(by: soon()) else {
                 Issue.record("a file is in the way")
                 return

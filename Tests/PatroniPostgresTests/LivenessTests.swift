@@ -17,9 +17,9 @@ import Testing
     {
         try await eventually("\(sign)") {
             let monitor = LivenessMonitor(time: time)
-            _ = await monitor.check(postmaster, by: soon()) { _ in false }
+            _ = await monitor.checkLiveness(postmaster, by: soon()) { _ in false }
             try await work()
-            guard case .seen(let seen, _) = await monitor.check(postmaster, by: soon(), query: { _ in false }) else {
+            guard case .seen(let seen, _) = await monitor.checkLiveness(postmaster, by: soon(), query: { _ in false }) else {
                 return false
             }
             return seen == sign
@@ -39,7 +39,7 @@ import Testing
             try await client.execute("VACUUM FULL pg_proc", by: soon())
             try await client.execute("BEGIN; LOCK TABLE pg_class IN ACCESS EXCLUSIVE MODE", by: soon())
             #expect(await inspection.status(of: postmaster, by: soon()).running == nil)
-            #expect(await inspection.failure == .lockTimeout)
+            #expect(await inspection.statusFailure == .lockTimeout)
 
             await inspection.close()
             for _ in 0..<5 { _ = await inspection.status(of: postmaster, by: time.now + .milliseconds(50)) }
@@ -72,9 +72,9 @@ import Testing
             }
             await postmaster.suspend()
             let monitor = LivenessMonitor(time: time)
-            for _ in 0..<3 { #expect(await monitor.check(postmaster, by: soon()) { _ in false } == .noSign) }
+            for _ in 0..<3 { #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSign) }
             #expect(await postmaster.resume(before: nil))
-            #expect(await monitor.check(postmaster, by: soon()) { _ in true } != .noSign)
+            #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in true } != .noSign)
         }
     }
 
@@ -85,7 +85,7 @@ import Testing
             await monitor.record(.storageFault, of: postmaster)
             await monitor.record(.noResponse, of: postmaster)
             // The server is healthy, so it might write WAL by itself.
-            if case .seen(let sign, _) = await monitor.check(postmaster, by: soon(), query: { _ in true }) {
+            if case .seen(let sign, _) = await monitor.checkLiveness(postmaster, by: soon(), query: { _ in true }) {
                 #expect(sign == .walWritten)
             }
         }
@@ -101,8 +101,8 @@ import Testing
     }
 
     private func sign(_ changes: Change..., failure: StatusFailure = .noResponse) -> SignOfLife? {
-        var earlier = ActivitySample(at: Moment(nanoseconds: 0), processes: [:], segments: [:])
-        var later = ActivitySample(at: earlier.at + .seconds(3), processes: [:], segments: [:])
+        var earlier = ActivitySample(sampledAt: Moment(nanoseconds: 0), processes: [:], walSegments: [:])
+        var later = ActivitySample(sampledAt: earlier.sampledAt + .seconds(3), processes: [:], walSegments: [:])
         for (pid, change) in zip(Int32(1)..., changes) {
             var process = ActivitySample.Process(
                 startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state, wakeUps: 0,

@@ -31,14 +31,14 @@ import Testing
             var wanted = DesiredSlots()
             wanted.logical = ["l": LogicalSlot(database: "postgres", plugin: "pgoutput")]
             #expect(try await keep(wanted, one).slotLSNs["l"] != nil)
-            #expect(try await keep(wanted, one).performed == [])
-            #expect(try await keep(wanted, two).missing == [])
+            #expect(try await keep(wanted, one).performedActions == [])
+            #expect(try await keep(wanted, two).slotsToCopy == [])
 
             // The leader tells where its slot is: only then there is something to copy.
             let position = try await self.position(one)
             wanted.logical["l"]?.position = position
             try await two.catchUp(with: one)
-            #expect(try await keep(wanted, two).missing == ["l"])
+            #expect(try await keep(wanted, two).slotsToCopy == ["l"])
             let copy = try await LogicalSlotCopy.read(["l", "x"], from: one.endpoint, two.server, by: soon())
             #expect(copy.slots.map(\.name) == ["l"] && copy.slots.first?.plugin == "pgoutput")
             let horizons = try await LogicalSlotCopy.catalogXmins(of: ["l", "x"], on: one.endpoint, two.server, by: soon())
@@ -46,12 +46,12 @@ import Testing
                 try await one.value("SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = 'l'"))
             #expect(horizon != nil && horizons == ["l": horizon])
             try await two.stop()
-            try copy.write(dataDirectory: two.server.files.data)
+            try copy.write(dataDirectory: two.server.files.dataDirectory)
             two.takeOwnership(of: ["pg_replslot/l", "pg_replslot/l/state"])
             try await two.startFollowing(one)
             #expect(try await self.position(two) == position)
             let round = try await keep(wanted, two)
-            #expect(round.missing == [] && round.catalogXmins["l"] == horizon)
+            #expect(round.slotsToCopy == [] && round.catalogXmins["l"] == horizon)
 
             // The consumer goes on, and so does the copy.
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 100) AS id")

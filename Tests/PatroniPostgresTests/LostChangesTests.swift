@@ -143,7 +143,7 @@ import Testing
             ]
             try #require(replay.transactions.count == expected.count + 1, "\(replay.script)")
             for (transaction, reason) in zip(replay.transactions, expected) {
-                #expect(transaction.reasons.contains { $0.contains(reason) }, "\(transaction)")
+                #expect(transaction.reasonsNotToExecute.contains { $0.contains(reason) }, "\(transaction)")
             }
             #expect(try await replay.run() == nil)
             let counts = ["canary", "altered", "item", "retyped", "other"].map { "(SELECT count(*) FROM \($0))" }
@@ -220,15 +220,15 @@ import Testing
             try DurableFile.move(FilePath("\(folder)/aside"), to: FilePath("\(folder)/catalog.json"))
 
             let wal = try WALDirectory(FilePath(folder), timelines: tail.timelines)
-            let file = try #require(wal.file(of: wal.segment(of: tail.fork)))
-            #expect(truncate("\(folder)/\(file)", off_t(tail.fork.rawValue % wal.segmentSize + 30000)) == 0)
+            let file = try #require(wal.fileName(of: wal.segment(of: tail.forkLSN)))
+            #expect(truncate("\(folder)/\(file)", off_t(tail.forkLSN.rawValue % wal.segmentSize + 30000)) == 0)
             let truncated = try await LostReplay(tail, new: replay.new)
             #expect(truncated.transactions.count < 40)
             #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
 
             try AtomicFile.write(FilePath("\(folder)/lost.json"), "{")
             let kept = LostWALRepository(data: "", wal: "", directory: FilePath(folder).parent)
-            #expect(kept.unreadable(member: "old").map(\.fork) == [tail.fork])
+            #expect(kept.unreadableRecords(member: "old").map(\.forkLSN) == [tail.forkLSN])
         }
     }
 }

@@ -110,7 +110,7 @@ import Testing
                 #expect(contents["canary"] == round.expected["canary"], "seed \(seed)")
                 let transactions = replay.transactions.filter { [database, ""].contains($0.database) }
                 let gaps = replay.gaps.filter { !$0.hasPrefix("database") || $0.contains("db\(seed) ") }
-                if let reason = gaps.first ?? transactions.flatMap(\.reasons).first {
+                if let reason = gaps.first ?? transactions.flatMap(\.reasonsNotToExecute).first {
                     print("seed \(seed) is incomplete: \(reason.escapedForDisplay)")
                     continue
                 }

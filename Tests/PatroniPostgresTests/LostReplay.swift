@@ -13,19 +13,19 @@ import Testing
 
 struct LostReplay {
     let new: TestMember
-    let tail: LostTail
+    let tail: DivergedWAL
     private(set) var transactions: [LostTransaction] = []
     private(set) var gaps: [String] = []
     private(set) var script = ""
 
     var isComplete: Bool { gaps.isEmpty && transactions.allSatisfy(\.isExact) }
 
-    init(_ tail: LostTail, new: TestMember) async throws {
+    init(_ tail: DivergedWAL, new: TestMember) async throws {
         (self.tail, self.new) = (tail, new)
         let folder = try #require(tail.directory, "\(tail)")
         let bytes = await offPool { () -> [UInt8] in
             var bytes: [UInt8] = []
-            TailDecoder.decode(FilePath(folder)) { bytes += ($0.line + "\n").utf8 }
+            DivergedWALDecoder.decode(FilePath(folder)) { bytes += ($0.line + "\n").utf8 }
             return bytes
         }
         var (parser, renderer) = (LossEventParser(), ReplayScript())
@@ -39,7 +39,7 @@ struct LostReplay {
             default: break
             }
         }
-        script += renderer.endTail() + renderer.finish(gaps: gaps)
+        script += renderer.endDivergedWAL() + renderer.finish(gaps: gaps)
         #expect(!script.unicodeScalars.contains { $0 != "\n" && $0.isControlOrInvisible })
     }
 
@@ -90,12 +90,12 @@ struct LostReplay {
             try await promoted(new)
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(120)) == nil)
             let leader = ServerAddress(new.endpoint)
-            guard case .at(let fork) = await old.rewind.fork(from: leader, by: soon()) else {
+            guard case .at(let fork) = await old.rewind.findFork(from: leader, by: soon()) else {
                 Issue.record("the timelines have not diverged")
                 return
             }
             let keeper = DivergedWALPreserver(server: old.server, logger: testLogger, time: time)
-            let tail = await keeper.preserve(fork, names: old.rewind.sourceConnection(leader))
+            let tail = await keeper.preserve(fork, catalogServer: old.rewind.sourceConnection(leader))
             // On a busy machine, the first attempt to read the catalogs can time out.
             await keeper.resolvePendingNames(new.superuser)
             try await check(try await LostReplay(tail, new: new))

@@ -16,7 +16,7 @@ import Testing
 
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.
-    private func loss(of server: TestServer, since fork: LSN) async throws -> (Loss, CommittedRows) {
+    private func loss(of server: TestServer, since fork: LSN) async throws -> (LossSummary, CommittedRows) {
         let wal = try WALDirectory(FilePath(server.data + "/pg_wal"), timelines: [Timeline(1)])
         #expect(wal.header.format.version == InstalledServer.version)
         let reading = DivergedWALScanner(wal: wal, fork: fork, deadline: soon(), time: time)
@@ -24,7 +24,7 @@ import Testing
         #expect(problems == [])
         let names = await TableNames.fetch(connection(server), for: rows, by: soon(), time: time)
         #expect(names.problems == [])
-        return (Loss(rows, names), rows)
+        return (LossSummary(rows, names), rows)
     }
 
     private func connection(_ server: TestServer) -> ConnectionString {
@@ -42,7 +42,7 @@ import Testing
         try #require(LSN(try await run(server, "SELECT pg_current_wal_insert_lsn()") ?? ""))
     }
 
-    private func lines(_ loss: Loss) -> [String] {
+    private func lines(_ loss: LossSummary) -> [String] {
         loss.tables.map { rows in
             "\(rows.database) \(rows.table) \(rows.inserted) \(rows.updated) \(rows.deleted)"
                 + (rows.tableEvent.map { " \($0.rawValue)" } ?? "")
@@ -101,12 +101,12 @@ import Testing
                 lines(loss) == ["postgres public.\"Odd name\" 501 0 0"] + emptied + [
                     "postgres public.late 7 0 0", "postgres public.t 17 3 1",
                 ])
-            #expect(loss.transactions == 11)
-            #expect(loss.prepared == 1)
-            #expect(loss.catalogueChanges == 1)
+            #expect(loss.transactionCount == 11)
+            #expect(loss.preparedTransactionCount == 1)
+            #expect(loss.catalogChangeCount == 1)
             let (first, last) = (try #require(loss.firstCommit), try #require(loss.lastCommit))
             #expect(first < last && last <= time.wallTime + .seconds(1) && last - first < .seconds(600))
-            #expect(rows.end <= (try await position(server)))
+            #expect(rows.endOfWAL <= (try await position(server)))
 
             let none = try await self.loss(of: server, since: try await position(server)).0
             #expect(none.isEmpty)
@@ -135,7 +135,7 @@ import Testing
             try await new.startFollowing(nil)
             try await new.promote()
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            guard case .at(let fork) = await old.rewind.fork(from: ServerAddress(new.endpoint), by: soon())
+            guard case .at(let fork) = await old.rewind.findFork(from: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("the histories part")
                 return
@@ -157,34 +157,34 @@ import Testing
         // The checkpoint after the crash recovery would recycle these files.
         try await split({ $0.controlledParameters["wal_keep_size"] = "0" }, alone: alone) { old, new, fork in
             let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
-            let tail = await keeper(old).preserve(fork, names: names)
+            let tail = await keeper(old).preserve(fork, catalogServer: names)
             #expect(tail.problems == [])
             let loss = try #require(tail.loss)
-            #expect(loss.transactions == 5)
+            #expect(loss.transactionCount == 5)
             #expect(
                 lines(loss) == [
                     "postgres public.emptied 0 0 0 replaced", "postgres public.gone 0 0 0 dropped",
                     "postgres public.late 7 0 0 made", "postgres public.t 2 0 1",
                 ])
             let folder = try #require(tail.directory)
-            #expect(folder.hasPrefix("\(old.server.files.data).lost/"))
+            #expect(folder.hasPrefix("\(old.server.files.dataDirectory).lost/"))
             // Another attempt finds that it is done.
-            #expect(await keeper(old).preserve(fork, names: names) == tail)
+            #expect(await keeper(old).preserve(fork, catalogServer: names) == tail)
 
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
-            let kept = LostWALRepository(data: old.server.files.data, wal: old.server.files.wal, directory: nil)
+            let kept = LostWALRepository(data: old.server.files.dataDirectory, wal: old.server.files.walDirectory, directory: nil)
             #expect(kept.all().map(\.tail) == [tail])
             let copy = try WALDirectory(FilePath(folder), timelines: tail.timelines)
-            let reading = DivergedWALScanner(wal: copy, fork: tail.fork, deadline: soon(), time: time)
-            let again = try reading.countRows(from: try #require(tail.begin)).rows
+            let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)
+            let again = try reading.countRows(from: try #require(tail.preservedStartLSN)).rows
             #expect(again.transactions == 5)
-            #expect(again.end == tail.end)
+            #expect(again.endOfWAL == tail.endLSN)
         }
     }
 
     @Test func `a member that lost nothing keeps nothing and says so`() async throws {
         try await split(alone: ["SELECT 1"]) { old, new, fork in
-            let tail = await keeper(old).preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            let tail = await keeper(old).preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.loss?.isEmpty == true)
             #expect(tail.directory == nil)
             #expect(tail.summary == "nothing was lost: old had no transaction that the cluster lacks")
@@ -194,15 +194,15 @@ import Testing
     @Test func `where nothing can be kept the loss is named all the same`() async throws {
         try await split({ $0.lostWAL.size = 1000 }, alone: ["INSERT INTO t VALUES (2)"]) { old, new, fork in
             let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
-            let small = await keeper(old).preserve(fork, names: names)
-            #expect(small.loss?.rows == 1)
+            let small = await keeper(old).preserve(fork, catalogServer: names)
+            #expect(small.loss?.rowCount == 1)
             #expect(small.directory == nil)
             #expect(small.problems.contains { $0.contains("postgresql.lost_wal.size is 1000") })
 
             var server = old.server
             server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
-            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(fork, names: names)
-            #expect(nowhere.loss?.rows == 1)
+            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(fork, catalogServer: names)
+            #expect(nowhere.loss?.rowCount == 1)
             #expect(!nowhere.isPersisted)
             #expect(nowhere.problems.contains { $0.contains("nothing of it could be written down") })
         }

@@ -38,8 +38,8 @@ extension TestMember {
     /// Gives files in the data directory to the server's user, which might differ from the test's.
     func takeOwnership(of paths: [String]) {
         var owner = stat()
-        stat(server.files.data.string, &owner)
-        for path in paths { chown("\(server.files.data)/\(path)", owner.st_uid, owner.st_gid) }
+        stat(server.files.dataDirectory.string, &owner)
+        for path in paths { chown("\(server.files.dataDirectory)/\(path)", owner.st_uid, owner.st_gid) }
     }
 
     func database(logger: Logger = testLogger) async throws -> LocalDatabase {
@@ -47,13 +47,13 @@ extension TestMember {
             "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],
             "embedded": ["path": .string(directory + "/store")],
             "postgresql": [
-                "listen": "127.0.0.1:1", "data_dir": .string(server.files.data.string),
+                "listen": "127.0.0.1:1", "data_dir": .string(server.files.dataDirectory.string),
                 "authentication": ["replication": ["username": "replicator"]],
             ],
         ])
         configuration.postgres = server.settings
         let base = await BaseComponents(
-            configuration, cluster: ClusterSettings(), time: time, logger: logger, programs: programs)
+            configuration, cluster: ClusterSettings(), time: time, logger: logger, binaries: programs)
         let lostWAL = await LostWALKeeper(base)
         let database = await LocalDatabase(base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL))
         await database.postmaster.adoptRunningServer(by: soon())

@@ -61,7 +61,7 @@ import Testing
             for version in Self.versions {
                 let name = rows[0].name
                 func check(_ value: String) -> CheckedParameter {
-                    ParameterRules.isRecovery(name)
+                    ParameterRules.isRecoverySetting(name)
                         ? ParameterRules.checkRecovery(name, value, version: version)
                         : ParameterRules.check(name, value, version: version) { _ in false }
                 }

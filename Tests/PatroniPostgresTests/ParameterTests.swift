@@ -86,9 +86,9 @@ import Testing
     }
 
     @Test func `recovery settings are recognised in any case, old names too`() {
-        #expect(ParameterRules.isRecovery("Restore_Command"))
-        #expect(ParameterRules.isRecovery("standby_mode"))
-        #expect(!ParameterRules.isRecovery("hot_standby"))
+        #expect(ParameterRules.isRecoverySetting("Restore_Command"))
+        #expect(ParameterRules.isRecoverySetting("standby_mode"))
+        #expect(!ParameterRules.isRecoverySetting("hot_standby"))
     }
 }
 
@@ -149,7 +149,7 @@ import Testing
 
     @Test func `a setting that the server does not know is reported and not waited for`() {
         let difference = difference(["no_such_setting": "1"])
-        #expect(difference.unknown == ["no_such_setting"])
+        #expect(difference.unrecognizedNames == ["no_such_setting"])
         #expect(!difference.needsReload)
     }
 

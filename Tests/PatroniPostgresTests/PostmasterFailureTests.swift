@@ -15,14 +15,14 @@ import Testing
     ) async throws -> String {
         let launch = server.launch(options)
         let formerList = await PostmasterFailure.logListStamp(in: FilePath(server.data))
-        let postmaster = try await Postmaster.start(launch, programs: server.programs)
+        let postmaster = try await Postmaster.start(launch, binaries: server.programs)
         var status: Int32?
         if case .exited(let code) = await postmaster.waitUntilReady(by: soon()) { status = code }
         try #require(status != nil, "PostgreSQL runs")
         let version = try #require(DataDirectoryVersion.read(FilePath(server.data)))
         let failure = PostmasterFailure(
-            launch: launch, programs: server.programs, version: version, previousLogList: formerList,
-            sharedOutput: FilePath(sharedOutput))
+            launch: launch, binaries: server.programs, version: version, previousLogList: formerList,
+            standardErrorPath: FilePath(sharedOutput))
         return await failure.message(status: status, by: soon())
     }
 

@@ -12,7 +12,7 @@ import Testing
 
 @Suite("Who the postmaster is", .fewAtATime) struct PostmasterIdentityTests {
     /// As Nix has them: the program is called `.postgres-wrapped`, and `postgres` is a script that becomes it.
-    private func renamedPrograms(in directory: String) async throws -> PostgresPrograms {
+    private func renamedPrograms(in directory: String) async throws -> PostgresBinaries {
         let folder = directory + "/programs"
         var programs = installedPrograms
         let script = """
@@ -32,7 +32,7 @@ import Testing
     @Test func `a server whose program has another name is found, and nobody starts beside it`() async throws {
         try await withServer { server in
             let programs = try await renamedPrograms(in: server.directory)
-            let postmaster = try await Postmaster.start(server.launch(), programs: programs)
+            let postmaster = try await Postmaster.start(server.launch(), binaries: programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             #expect(ProcessTable.executable(of: postmaster.pid)?.fileName == ".postgres-wrapped")
             #expect(await attached(server) == postmaster.pid)
@@ -64,7 +64,7 @@ import Testing
             #expect(await attached(server) == nil)
             #expect(
                 await Postmaster.terminateOrphans(
-                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
+                    dataDirectory: FilePath(server.data), binaries: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
         }
@@ -96,7 +96,7 @@ import Testing
 
     @Test func `a file that can't be read in time is no sign that nothing runs`() async throws {
         let search = await Postmaster.find(
-            dataDirectory: "/tmp/there-is-none", programs: installedPrograms, by: SystemTime().now - .seconds(1))
+            dataDirectory: "/tmp/there-is-none", binaries: installedPrograms, by: SystemTime().now - .seconds(1))
         guard case .inconclusive = search else {
             Issue.record("\(search)")
             return

@@ -25,7 +25,7 @@ import Testing
             let inspection = ServerInspector(server.settings, .heartbeat)
             #expect(try await inspection.query("SHOW work_mem", by: soon()).first?[0] == "5MB")
             await #expect(throws: PostmasterError.self) {
-                try await Postmaster.start(server.launch(), programs: server.programs)
+                try await Postmaster.start(server.launch(), binaries: server.programs)
             }
             let watch = Task { await found?.waitForExit() }
             #expect(await postmaster.stop(.fast, by: soon()) == .stopped)
@@ -63,12 +63,12 @@ import Testing
     @Test func `a start that fails says so at once`() async throws {
         try await withServer { server in
             let postmaster = try await Postmaster.start(
-                server.launch([("shared_buffers", "nonsense")]), programs: server.programs)
+                server.launch([("shared_buffers", "nonsense")]), binaries: server.programs)
             let outcome = await postmaster.waitUntilReady(by: soon())
             #expect(outcome == .exited(status: 1 << 8))
-            let wrong = PostgresPrograms(binDirectory: "/no/such/place")
+            let wrong = PostgresBinaries(binDirectory: "/no/such/place")
             await #expect(throws: PostmasterError.self) {
-                try await Postmaster.start(server.launch(), programs: wrong)
+                try await Postmaster.start(server.launch(), binaries: wrong)
             }
         }
     }
@@ -130,14 +130,14 @@ import Testing
             #expect(await postmaster.clientBackends().map(\.pid) == [backend])
             #expect(
                 await Postmaster.terminateOrphans(
-                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()) == false, "it lives")
+                    dataDirectory: FilePath(server.data), binaries: server.programs, by: soon()) == false, "it lives")
             #expect(try postmaster.process.send(SIGKILL))
             await postmaster.waitForExit()
             #expect(await inspection.status(of: postmaster, by: soon()) == .stopped)
             #expect(ProcessTable.entry(backend)?.isAlive == true)
             #expect(
                 await Postmaster.terminateOrphans(
-                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
+                    dataDirectory: FilePath(server.data), binaries: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
             let next = try await server.start()
@@ -154,7 +154,7 @@ import Testing
             #expect(await postmaster.clientBackends().count == 1)
             #expect(try !postmaster.signalStop(.smart))
             let waiting = await postmaster.observeShutdown(.inProduction)
-            #expect(waiting.clients == 1 && waiting.senders.isEmpty && !waiting.isFrozen)
+            #expect(waiting.clientCount == 1 && waiting.walSenders.isEmpty && !waiting.isFrozen)
             #expect(try postmaster.process.send(SIGSTOP))
             try await eventually("it stands still") { await postmaster.observeShutdown(.inProduction).isFrozen }
             #expect(try postmaster.process.send(SIGCONT))
@@ -171,9 +171,9 @@ import Testing
     ])
     func `a sender's title tells how far it has sent`(_ title: String, _ position: LSN?) {
         let process = ServerProcess(pid: 1, title: title)
-        #expect(process.isSender && process.sentLSN == position)
+        #expect(process.isWALSender && process.sentLSN == position)
         #expect(!process.isClientBackend)
-        #expect(!ServerProcess(pid: 1, title: "postgres: checkpointer ").isSender)
+        #expect(!ServerProcess(pid: 1, title: "postgres: checkpointer ").isWALSender)
         let archiver = ServerProcess(pid: 1, title: "postgres: archiver archiving 000000010000000000000003 ")
         #expect(archiver.archivedFile == "000000010000000000000003")
     }

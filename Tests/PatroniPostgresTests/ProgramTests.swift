@@ -10,7 +10,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite("Programs", .fewAtATime) struct ProgramTests {
-    let programs = PostgresPrograms(binDirectory: "")
+    let programs = PostgresBinaries(binDirectory: "")
 
     func shell(_ script: String, by deadline: Moment = soon()) async throws(ProgramError) -> ProgramResult {
         try await programs.run("sh", ["-c", script], environment: ["X": "y z"], by: deadline)
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test func `names and directories make paths`() {
-        var programs = PostgresPrograms(binDirectory: "/usr/lib/pg/", programNames: ["pg_ctl": "pg_ctl15"])
+        var programs = PostgresBinaries(binDirectory: "/usr/lib/pg/", programNames: ["pg_ctl": "pg_ctl15"])
         #expect(programs.path(.pgCtl) == "/usr/lib/pg/pg_ctl15")
         #expect(programs.path(.initdb) == "/usr/lib/pg/initdb")
         programs.binDirectory = ""

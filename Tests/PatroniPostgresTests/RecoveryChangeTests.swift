@@ -32,7 +32,7 @@ import Testing
         }
         return RunningRecovery(
             parameters: parameters, receiver: nil, hasStandbySignal: true,
-            passfile: recovery.upstream.map(Passfile.text))
+            passfileContents: recovery.upstream.map(Passfile.text))
     }
 
     private func change(
@@ -98,7 +98,7 @@ import Testing
 
     @Test func `another password is noticed through the passfile`() {
         var running = running(leader)
-        running.passfile = "10.0.0.2:5433:*:replicator:old\n"
+        running.passfileContents = "10.0.0.2:5433:*:replicator:old\n"
         #expect(
             change(to: leader, from: running)
                 == .reload(because: ["primary_conninfo: the passfile holds other passwords"]))

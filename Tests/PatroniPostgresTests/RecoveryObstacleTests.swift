@@ -63,7 +63,7 @@ import Testing
             // As if the volume had been too full for the segment with the end of the record.
             for member in [new, old] {
                 try await member.crash()
-                try DurableFile.remove(FilePath("\(member.server.files.wal)/\(last)"))
+                try DurableFile.remove(FilePath("\(member.server.files.walDirectory)/\(last)"))
             }
             try await new.startFollowing(nil)
             try await new.promote()
@@ -78,7 +78,7 @@ import Testing
                 return found != nil
             }
             try await old.stop()
-            try #require(found).erase(in: old.server.files.wal)
+            try #require(found).erase(in: old.server.files.walDirectory)
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
         }
@@ -87,7 +87,7 @@ import Testing
     @Test func `an error that rejects every client is not blamed on the agent's login`() async throws {
         try await withServer { server in
             _ = try await server.start([("session_preload_libraries", "no_such_library")])
-            let report = await WriteProbe(settings: server.settings).report(by: soon())
+            let report = await WriteProbe(settings: server.settings).run(by: soon())
             #expect(report?.isBlocked == true)
             #expect(report?.obstacle?.contains("no_such_library") == true)
         }

@@ -37,7 +37,7 @@ import Testing
                 _ = try writer.create(files.recoverySignal)
                 _ = try writer.write(
                     files.automaticConfiguration,
-                    "restore_command = 'cp \(one.server.files.wal)/%f %p'\nrecovery_target_name = '\(name)'\n")
+                    "restore_command = 'cp \(one.server.files.walDirectory)/%f %p'\nrecovery_target_name = '\(name)'\n")
             }
             let database = try await two.database()
 

@@ -13,7 +13,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct RemoteSourceTests {
-    private func remote(_ section: JSONObject) throws -> RemoteSource { try #require(RemoteSource(section)) }
+    private func remote(_ section: JSONObject) throws -> StandbyClusterSource { try #require(StandbyClusterSource(section)) }
 
     @Test func `the standby leader streams from the remote, through the slot it was given`() throws {
         let server = LocalServer.sample(version: 150_000)
@@ -67,11 +67,11 @@ import Testing
     @Test func `members are filled by the standby cluster's methods`() async throws {
         let server = LocalServer.sample(version: 150_000)
         let creation = ReplicaCreation(
-            server, PostgresPrograms(binDirectory: ""),
+            server, PostgresBinaries(binDirectory: ""),
             in: try remote(["restore_command": "x", "create_replica_methods": ["y"]]),
             logger: testLogger)
-        #expect(!creation.worksWithoutMember)
-        await #expect(throws: ReplicaCreationError.noMethodWithoutMember) {
+        #expect(!creation.worksWithoutSourceMember)
+        await #expect(throws: ReplicaCreationError.noSourceAvailable) {
             try await creation.create(from: try remote(["restore_command": "x"]))
         }
     }

@@ -21,7 +21,7 @@ import Testing
             let keeper = try await SQLConnection.open(one.superuser, by: soon())
             var slots = DesiredSlots()
             slots.physical = ["two": DesiredSlot(isExpectedActive: true), "three_x": DesiredSlot(isExpectedActive: true)]
-            #expect(try await keep(slots, keeper).performed == [.create("three_x"), .create("two")])
+            #expect(try await keep(slots, keeper).performedActions == [.create("three_x"), .create("two")])
 
             try await two.clone(from: one)
             #expect(FileReading.exists(two.server.files.configuration))
@@ -54,7 +54,7 @@ import Testing
             // A slot in use is never dropped; one that nobody uses goes.
             try await three.stop()
             slots.physical = [:]
-            try await eventually("the slot to be let go") { try await self.keep(slots, keeper).performed.count == 1 }
+            try await eventually("the slot to be let go") { try await self.keep(slots, keeper).performedActions.count == 1 }
             #expect(try await one.value("SELECT string_agg(slot_name, ',') FROM pg_replication_slots") == "two")
             await keeper.close()
         }
@@ -85,12 +85,12 @@ import Testing
             let connection = try await SQLConnection.open(two.superuser, by: soon())
             var slots = DesiredSlots()
             slots.physical = ["one": DesiredSlot(isExpectedActive: false)]
-            #expect(try await keep(slots, connection).performed == [.create("one")])
+            #expect(try await keep(slots, connection).performedActions == [.create("one")])
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 1000) AS id")
             try await two.catchUp(with: one)
             let position = LSN(try await two.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero
             slots.physical["one"]?.position = position
-            #expect(try await keep(slots, connection).performed == [.advance("one", to: position)])
+            #expect(try await keep(slots, connection).performedActions == [.advance("one", to: position)])
             #expect(try await keep(slots, connection).slotLSNs["one"] == position)
             await connection.close()
         }
@@ -106,7 +106,7 @@ import Testing
             #expect(try await two.value("SHOW max_connections") == "60")
             let pid = try await two.postmaster().pid
             await #expect(throws: RemovalError.serverRunning(pid: pid)) {
-                try await DataDirectoryRemoval.remove(two.server.files.data)
+                try await DataDirectoryRemoval.remove(two.server.files.dataDirectory)
             }
             // The file says what was asked for, the command line what was needed.
             #expect(try FileReading.text(two.server.files.configuration).contains("max_connections = '30'"))
@@ -138,7 +138,7 @@ import Testing
             try (try await one.postmaster()).reload()
             try await eventually("the reload") { try await one.value("SHOW work_mem") == "5MB" }
             let pending = try await RunningSettings.pendingRestart(
-                ConfiguredValues(files: one.server.files, programs: one.programs), connection, by: soon())
+                ConfiguredValues(files: one.server.files, binaries: one.programs), connection, by: soon())
             #expect(pending == found.pendingRestart)
             await connection.close()
         }
@@ -155,7 +155,7 @@ import Testing
             } catch let error as ReplicaCreationError {
                 #expect(error.description.contains("password authentication failed"))
             }
-            #expect(!FileReading.exists(two.server.files.data))
+            #expect(!FileReading.exists(two.server.files.dataDirectory))
         }
     }
 
@@ -172,9 +172,9 @@ import Testing
         }
         try await withMembers(member) {
             let creation = ReplicaCreation(member.server, member.programs, logger: testLogger)
-            #expect(creation.worksWithoutMember)
+            #expect(creation.worksWithoutSourceMember)
             #expect(try await creation.create(from: nil as Endpoint?) == "wal_e")
-            let got = try FileReading.text(member.server.files.data.appending("got"))
+            let got = try FileReading.text(member.server.files.dataDirectory.appending("got"))
             #expect(got.contains("--scope=test --role=replica --datadir=") && got.hasSuffix("--connstring=\n"))
             #expect(try await creation.create(from: member.endpoint) == "wal_e")
         }
@@ -193,7 +193,7 @@ import Testing
             try await one.bootstrap()
             let creation = ReplicaCreation(two.server, two.programs, logger: testLogger)
             #expect(try await creation.create(from: one.endpoint) == "basebackup")
-            #expect(DataDirectoryVersion.read(two.server.files.data) == two.server.version / 10000)
+            #expect(DataDirectoryVersion.read(two.server.files.dataDirectory) == two.server.version / 10000)
         }
     }
 

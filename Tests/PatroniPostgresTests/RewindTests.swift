@@ -27,8 +27,8 @@ import Testing
         }
     }
 
-    private func position(of member: TestMember) async throws -> LocalPosition {
-        try #require(LocalPosition(try await member.control.read(by: soon())))
+    private func position(of member: TestMember) async throws -> LocalWALEnd {
+        try #require(LocalWALEnd(try await member.control.read(by: soon())))
     }
 
     @Test func `a primary that handed over everything follows without a rewind`() async throws {
@@ -60,7 +60,7 @@ import Testing
             try await new.value("INSERT INTO t VALUES (3)")
 
             let crashed = try await old.control.read(by: soon())
-            #expect(crashed.state == .inProduction && LocalPosition(crashed) == nil)
+            #expect(crashed.state == .inProduction && LocalWALEnd(crashed) == nil)
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
             #expect(try await old.control.read(by: soon()).state == .shutDown)
             guard
@@ -85,7 +85,7 @@ import Testing
             try await two.startFollowing(nil)
             try await two.promote()
 
-            let running = LocalPosition.standby(
+            let running = LocalWALEnd.standby(
                 Timeline(1), replayed: LSN(try await three.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero)
             guard case .diverged = await three.rewind.checkDivergence(running, against: ServerAddress(two.endpoint), by: soon())
             else {
@@ -129,11 +129,11 @@ import Testing
             try await two.promote()
             try await two.value("CREATE TABLE other AS SELECT generate_series(1, 100000)")
 
-            let standby = LocalPosition.standby(Timeline(2), replayed: LSN(1))
+            let standby = LocalWALEnd.standby(Timeline(2), replayed: LSN(1))
             try await two.value("CHECKPOINT")
             try await three.stop()
             for local in [standby, try await position(of: three)] {
-                guard case .forked = await three.rewind.checkDivergence(local, against: ServerAddress(two.endpoint), by: soon())
+                guard case .conflictingTimeline = await three.rewind.checkDivergence(local, against: ServerAddress(two.endpoint), by: soon())
                 else {
                     Issue.record("\(local): another timeline 2 was taken for the leader's")
                     continue
@@ -167,8 +167,8 @@ import Testing
             try await two.value("CREATE TABLE other AS SELECT generate_series(1, 100000)")
             try await two.value("CHECKPOINT")
             let (ours, theirs) = (
-                try FileReading.text(HistoryFile.path(of: Timeline(2), in: three.server.files.wal)),
-                try FileReading.text(HistoryFile.path(of: Timeline(2), in: two.server.files.wal))
+                try FileReading.text(HistoryFile.path(of: Timeline(2), in: three.server.files.walDirectory)),
+                try FileReading.text(HistoryFile.path(of: Timeline(2), in: two.server.files.walDirectory))
             )
             #expect(ours == theirs, "both left timeline 1 at the same place")
 
@@ -183,7 +183,7 @@ import Testing
             try await three.stop()
             #expect(await check(three, try await position(of: three), leader) == "forked")
             // Who really comes from there is not taken for another one.
-            try FileTree.remove(three.server.files.data)
+            try FileTree.remove(three.server.files.dataDirectory)
             try await three.clone(from: two)
             try await three.startFollowing(two)
             try await three.catchUp(with: two)
@@ -192,10 +192,10 @@ import Testing
         }
     }
 
-    private func check(_ member: TestMember, _ local: LocalPosition, _ leader: ServerAddress) async -> String {
+    private func check(_ member: TestMember, _ local: LocalWALEnd, _ leader: ServerAddress) async -> String {
         let verdict = await member.rewind.checkDivergence(local, against: leader, by: soon())
         return switch verdict {
-        case .forked: "forked"
+        case .conflictingTimeline: "forked"
         case .notDiverged: "same"
         default: "\(verdict)"
         }
@@ -203,7 +203,7 @@ import Testing
 
     @Test func `a leader that does not answer, or is a standby, answers nothing`() async throws {
         try await pair { old, new in
-            let local = LocalPosition.standby(Timeline(1), replayed: LSN(1))
+            let local = LocalWALEnd.standby(Timeline(1), replayed: LSN(1))
             guard
                 case .unknown(let why) = await old.rewind.checkDivergence(local, against: ServerAddress(new.endpoint), by: soon())
             else {
@@ -240,7 +240,7 @@ import Testing
             #expect(await whyUnknown()?.contains("is another database: its system identifier is ") == true)
 
             // Nor may it pass for one when nobody can tell which database ours is.
-            let control = ours.server.files.data.appending("global/pg_control")
+            let control = ours.server.files.dataDirectory.appending("global/pg_control")
             #expect(rename(control.string, control.appendingSuffix(".aside").string) == 0)
             defer { rename(control.appendingSuffix(".aside").string, control.string) }
             #expect(await whyUnknown()?.contains("pg_control") == true)
@@ -260,7 +260,7 @@ import Testing
             try await member.value("SELECT pg_switch_wal()")
             try await eventually("a segment that waits") {
                 let files = member.server.files
-                return !(await OfflineWALArchiver(files: files, programs: member.programs, logger: testLogger).pendingFiles())
+                return !(await OfflineWALArchiver(files: files, binaries: member.programs, logger: testLogger).pendingFiles())
                     .isEmpty
             }
             try await member.crash()
@@ -293,7 +293,7 @@ import Testing
     /// The umask may have taken rights away from the directory.
     private func makeReadable(_ path: String) async throws {
         var plain = installedPrograms
-        plain.prefix = []
+        plain.commandPrefix = []
         #expect(try await plain.run("chmod", ["777", path], by: soon()).isSuccess)
     }
 }

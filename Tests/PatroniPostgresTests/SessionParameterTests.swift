@@ -43,7 +43,7 @@ import Testing
             let rows = try await RunningSettings.read(Array(Self.defaults.keys), connection, by: soon())
             #expect(Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0.setting) }) == Self.defaults)
             #expect(try await connection.query("SELECT current_user", by: soon()).first?[0] == "admin")
-            let report = await WriteProbe(settings: one.server.settings).report(by: soon())
+            let report = await WriteProbe(settings: one.server.settings).run(by: soon())
             #expect(report?.outcome == .readOnly("default_transaction_read_only"))
         }
     }

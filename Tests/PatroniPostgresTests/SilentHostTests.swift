@@ -38,16 +38,16 @@ private final class SilentHost: Sendable {
     @Test func `each address is an attempt of its own`() {
         let two: ConnectionString = ["host": "127.0.0.1, 127.0.0.2", "port": "1,2", "user": "u"]
         #expect(
-            two.attempts() == [
+            two.splitByAddress() == [
                 ["host": "127.0.0.1", "port": "1", "user": "u"], ["host": "127.0.0.2", "port": "2", "user": "u"],
             ])
         for whole: ConnectionString in [[:], ["host": "/run"], ["host": "a,b", "port": "1,2,3"], ["service": "s"]] {
-            #expect(whole.attempts() == [whole])
+            #expect(whole.splitByAddress() == [whole])
         }
-        let names = ConnectionString(["host": "localhost", "port": "1"]).attempts()
+        let names = ConnectionString(["host": "localhost", "port": "1"]).splitByAddress()
         #expect(!names.isEmpty && names.allSatisfy { $0["host"] == "localhost" && $0["hostaddr"] != nil })
         let standby = ConnectionString(["host": "127.0.0.1,127.0.0.2", "target_session_attrs": "prefer-standby"])
-            .attempts()
+            .splitByAddress()
         #expect(standby.map { $0["target_session_attrs"] } == ["standby", "standby", "any", "any"])
     }
 
@@ -76,7 +76,7 @@ private final class SilentHost: Sendable {
     }
 
     @Test func `the host that answers comes first for a WAL receiver`() throws {
-        let remote = try #require(RemoteSource(["host": "a, [::1],c", "port": "5432"]))
+        let remote = try #require(StandbyClusterSource(["host": "a, [::1],c", "port": "5432"]))
         let address = try #require(ServerAddress(remote))
         #expect(address.host == "a,::1,c")
         let server = LocalServer.sample()

@@ -30,7 +30,7 @@ import Testing
         cluster.status.slots = positions
         let wishes = SlotRequirements(
             cluster: cluster, me: member, tags: Tags(), settings: ClusterSettings(), isLeader: member == primary.name,
-            mayCleanHorizons: true)
+            mayDropSlotsHoldingBackVacuum: true)
         await database.server.slots.reconcileSlots(wishes, by: soon())
         return await database.server.monitor.observe(leaderTimeline: nil, by: soon())
     }
@@ -69,7 +69,7 @@ import Testing
             // A base backup begins in a new WAL segment.
             try await two.clone(from: one)
             let copy = try await LogicalSlotCopy.read(["feed"], from: one.endpoint, two.server, by: soon())
-            try copy.write(dataDirectory: two.server.files.data)
+            try copy.write(dataDirectory: two.server.files.dataDirectory)
             two.takeOwnership(of: ["pg_replslot/feed", "pg_replslot/feed/state"])
             try await two.startFollowing(one)
             let database = try await two.database()

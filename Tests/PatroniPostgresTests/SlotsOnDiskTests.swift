@@ -20,8 +20,8 @@ import Testing
             try await one.value("SELECT pg_create_logical_replication_slot('l', 'pgoutput')")
             try await one.value("SELECT pg_create_physical_replication_slot('p')")
             try await one.stop()
-            let slots = SlotsOnDisk(one.server.files.data)
-            #expect(slots == SlotsOnDisk(count: 2, logical: ["l"]))
+            let slots = SlotsOnDisk(one.server.files.dataDirectory)
+            #expect(slots == SlotsOnDisk(count: 2, logicalSlotNames: ["l"]))
             var wanted = one.parameters
             wanted["wal_level"] = "replica"
             wanted["max_replication_slots"] = "1"
@@ -32,7 +32,7 @@ import Testing
                     "wal_level": ["old_value": "logical", "new_value": "replica"],
                 ])
             let postmaster = try await Postmaster.start(
-                ServerParameters.launch(one.server, raised.parameters), programs: one.programs)
+                ServerParameters.launch(one.server, raised.parameters), binaries: one.programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
         }
     }

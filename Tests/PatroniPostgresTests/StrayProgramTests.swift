@@ -9,7 +9,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite struct StrayProgramTests {
-    private static let programs = PostgresPrograms(binDirectory: "")
+    private static let programs = PostgresBinaries(binDirectory: "")
 
     /// Something that is called as pg_basebackup is, and sleeps. `isHelper`: whoever has begun it is gone.
     private static func begin(_ directory: String, isHelper: Bool) throws {

@@ -59,8 +59,8 @@ final class TestMember: Sendable {
     var superuser: ConnectionString {
         ConnectionString(to: endpoint, as: server.settings.superuser, database: "postgres")
     }
-    var control: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
-    var rewind: Rewind { Rewind(server: server, programs: programs, logger: testLogger) }
+    var control: ControlDataReader { ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: programs) }
+    var rewind: Rewind { Rewind(server: server, binaries: programs, logger: testLogger) }
 
     /// initdb, start, users: a new primary.
     func bootstrap(_ settings: BootstrapSettings = BootstrapSettings()) async throws {
@@ -72,9 +72,9 @@ final class TestMember: Sendable {
                 ToolOption("auth-host", "scram-sha-256"),
             ]
         }
-        try await Bootstrap(server: server, settings: settings, programs: programs).run(by: soon(120))
+        try await Bootstrap(server: server, settings: settings, binaries: programs).run(by: soon(120))
         try await startAsPrimary()
-        try await BootstrapUsers(server: server, programs: programs).create(
+        try await BootstrapUsers(server: server, binaries: programs).create(
             superuser, hook: settings.postBootstrap, by: soon())
     }
 
@@ -92,7 +92,7 @@ final class TestMember: Sendable {
     }
 
     private func start(_ parameters: Parameters) async throws {
-        let postmaster = try await Postmaster.start(ServerParameters.launch(server, parameters), programs: programs)
+        let postmaster = try await Postmaster.start(ServerParameters.launch(server, parameters), binaries: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
         try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
         try await configuration.saveBackups(parameters)
@@ -103,7 +103,7 @@ final class TestMember: Sendable {
     }
 
     func postmaster() async throws -> Postmaster {
-        try #require(await Postmaster.attach(dataDirectory: server.files.data.string, programs: programs, by: soon()))
+        try #require(await Postmaster.attach(dataDirectory: server.files.dataDirectory.string, programs: programs, by: soon()))
     }
 
     func stop(_ mode: StopMode = .fast) async throws {
@@ -113,7 +113,7 @@ final class TestMember: Sendable {
     /// SIGKILL, as after a crash.
     func crash() async throws {
         _ = await (try postmaster()).kill(by: soon())
-        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.data, programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
     }
 
     func promote() async throws {
@@ -143,11 +143,11 @@ final class TestMember: Sendable {
 
     func remove() async {
         if let postmaster = await Postmaster.attach(
-            dataDirectory: server.files.data.string, programs: programs, by: soon())
+            dataDirectory: server.files.dataDirectory.string, programs: programs, by: soon())
         {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.data, programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
         try? FileTree.remove(FilePath(directory))
     }
 }

@@ -18,10 +18,10 @@ let time = SystemTime()
 func soon(_ seconds: Double = 60) -> Moment { time.now + .seconds(seconds * Patience.stretch) }
 
 /// Where PostgreSQL's programs are; run as `postgres` when we are root, as PostgreSQL refuses to run as root.
-let installedPrograms: PostgresPrograms = {
-    var programs = PostgresPrograms(binDirectory: FilePath(InstalledServer.folder))
+let installedPrograms: PostgresBinaries = {
+    var programs = PostgresBinaries(binDirectory: FilePath(InstalledServer.folder))
     if geteuid() == 0 {
-        programs.prefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
+        programs.commandPrefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
     }
     return programs
 }()
@@ -88,20 +88,20 @@ final class TestServer: Sendable {
 
     /// Starts it and waits until it accepts connections.
     func start(_ options: [(name: String, value: String)] = []) async throws -> Postmaster {
-        let postmaster = try await Postmaster.start(launch(options), programs: programs)
+        let postmaster = try await Postmaster.start(launch(options), binaries: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
         try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
         return postmaster
     }
 
-    var control: ControlDataReader { ControlDataReader(dataDirectory: FilePath(data), programs: programs) }
+    var control: ControlDataReader { ControlDataReader(dataDirectory: FilePath(data), binaries: programs) }
 
     /// Stops whatever runs and removes the directory.
     func remove() async {
         if let postmaster = await Postmaster.attach(dataDirectory: data, programs: programs, by: soon()) {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateOrphans(dataDirectory: FilePath(data), programs: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(dataDirectory: FilePath(data), binaries: programs, by: soon(10))
         try? FileTree.remove(FilePath(directory))
     }
 
@@ -128,7 +128,7 @@ final class TestServer: Sendable {
 
     fileprivate static func copy(_ source: String, _ target: String) async throws {
         var plain = installedPrograms
-        plain.prefix = []
+        plain.commandPrefix = []
         let result = try await plain.run("cp", ["-a", source, target], by: soon(60))
         try #require(result.isSuccess, "\(result.errorOutput)")
     }
@@ -176,10 +176,10 @@ private let templateToRemove = Mutex("")
 extension Postmaster {
     /// The postmaster that runs there.
     static func attach(
-        dataDirectory: String, programs: PostgresPrograms, by deadline: Moment
+        dataDirectory: String, programs: PostgresBinaries, by deadline: Moment
     ) async -> Postmaster? {
         let search = await find(
-            dataDirectory: FilePath(dataDirectory), programs: programs, by: deadline, time: SystemTime())
+            dataDirectory: FilePath(dataDirectory), binaries: programs, by: deadline, time: SystemTime())
         return if case .found(let postmaster) = search { postmaster } else { nil }
     }
 

@@ -33,7 +33,7 @@ import Testing
     @Test func `pg_basebackup takes a fast checkpoint unless told otherwise`() {
         var server = LocalServer.sample()
         func arguments() -> [String] {
-            ReplicaCreation(server, PostgresPrograms(binDirectory: ""), logger: Logger(label: "test"))
+            ReplicaCreation(server, PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
                 .baseBackupArguments("host=h")
         }
         #expect(
@@ -48,7 +48,7 @@ import Testing
 
     @Test func `an operator's method gets its own keys and ours`() {
         let creation = ReplicaCreation(
-            .sample(), PostgresPrograms(binDirectory: ""), logger: Logger(label: "test"))
+            .sample(), PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
         #expect(
             creation.customArguments(["command": "x", "keep_data": true, "k": 1], "c") == [
                 "--keep_data=True", "--k=1", "--scope=batman", "--role=replica", "--datadir=/data/postgresql0",
@@ -73,15 +73,15 @@ import Testing
     @Test func `whoever wants a restore never gets an empty cluster`() {
         var settings = BootstrapSettings()
         #expect(
-            Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan.method
+            Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan.method
                 == .initdb)
         settings.method = "restore"
         settings.methods = ["restore": ["something": 1]]
         #expect(
-            Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan.method
+            Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan.method
                 == .custom(name: "restore"))
         settings.methods = ["restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]]
-        let plan = Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan
+        let plan = Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan
         #expect(plan.method == .custom(name: "restore"))
         #expect(plan.recovery?.signal == .recovery)
         #expect(plan.disablesHotStandby)

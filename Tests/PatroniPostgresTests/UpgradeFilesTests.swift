@@ -36,8 +36,8 @@ import Testing
 
     private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
         ConvertedDatabase(
-            identifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, binDirectory: "/usr/17/bin",
-            retired: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
+            systemIdentifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, binDirectory: "/usr/17/bin",
+            retiredPath: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
     }
 
     @Test func `the directories are siblings of the real data directory`() async throws {
@@ -46,7 +46,7 @@ import Testing
             #expect(layout.blockers(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
             try #require(symlink("missing/", "\(root)/link") == 0)
             #expect(
-                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).staged == root.appending("missing.upgrade-data")
+                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).stagedDirectory == root.appending("missing.upgrade-data")
             )
         }
     }
@@ -75,29 +75,29 @@ import Testing
                 ], in: root)
             try #require(symlink("../rules", "\(root)/data/pg_hba.conf") == 0)
             let files = AuxiliaryFileCopier(
-                old: layout.data, new: layout.staged, logDirectories: [layout.data.appending("log")])
+                oldDirectory: layout.dataDirectory, newDirectory: layout.stagedDirectory, logDirectories: [layout.dataDirectory.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
-                try FileReading.names(in: layout.staged)
+                try FileReading.names(in: layout.stagedDirectory)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
-            #expect(FileReading.linkTarget(FilePath("\(layout.staged)/pg_hba.conf")) == "../rules")
+            #expect(FileReading.linkTarget(FilePath("\(layout.stagedDirectory)/pg_hba.conf")) == "../rules")
             #expect(
-                text(layout.staged, "pg_hba.conf") == "strict" && text(layout.staged, "tls/deep/server.key") == "key")
-            #expect(text(layout.staged, "log/old.log") == nil && text(layout.staged, "PG_VERSION") == "17\n")
+                text(layout.stagedDirectory, "pg_hba.conf") == "strict" && text(layout.stagedDirectory, "tls/deep/server.key") == "key")
+            #expect(text(layout.stagedDirectory, "log/old.log") == nil && text(layout.stagedDirectory, "PG_VERSION") == "17\n")
         }
     }
 
     @Test func `only included files inside the new directory are edited`() async throws {
         try await with { root, layout in
             let base = "# gone = 1\r\n  Gone=5\r\ngone_not = 1\ninclude_dir = 'it''s'\ninclude '../outside.conf'\n"
-            try write(["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.staged)
+            try write(["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.stagedDirectory)
             try write(["outside.conf": "gone = 1\nalso_gone = 2"], in: root)
-            let files = SettingsFiles([layout.staged.appending("base.conf")])
+            let files = SettingsFiles([layout.stagedDirectory.appending("base.conf")])
             #expect(files.names == ["gone", "gone_not", "also_gone"])
-            #expect(try files.disable(["gone", "also_gone"], below: layout.staged) == ["gone"])
-            #expect(text(layout.staged, "base.conf") == base.replacing("  Gone", with: "# not in this version:   Gone"))
-            #expect(text(layout.staged, "it's/a.conf") == "# not in this version: gone 1")
-            #expect(text(layout.staged, "other.conf") == "gone = 1")
+            #expect(try files.disable(["gone", "also_gone"], below: layout.stagedDirectory) == ["gone"])
+            #expect(text(layout.stagedDirectory, "base.conf") == base.replacing("  Gone", with: "# not in this version:   Gone"))
+            #expect(text(layout.stagedDirectory, "it's/a.conf") == "# not in this version: gone 1")
+            #expect(text(layout.stagedDirectory, "other.conf") == "gone = 1")
             #expect(text(root, "outside.conf") == "gone = 1\nalso_gone = 2")
         }
     }
@@ -106,33 +106,33 @@ import Testing
         try await with { root, layout in
             let (old, new) = ("000000010000000000000003", "000000020000000000000005")
             try write(["wal/\(old)": "old", "wal/archive_status/\(old).ready": "", "wal/notes": ""], in: root)
-            try write(["pg_wal/\(new)": "new"], in: layout.staged)
+            try write(["pg_wal/\(new)": "new"], in: layout.stagedDirectory)
             try #require(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
             let wal = try #require(try ExternalWALDirectory(layout).save())
             let (converted, retired) = (try converted(root, wal: wal), root.appending("data-old-15"))
             try converted.write(in: layout)
             #expect(ConvertedDatabase.read(in: layout) == converted)
-            if steps > 0 { try DurableFile.move(layout.data, to: retired) }
+            if steps > 0 { try DurableFile.move(layout.dataDirectory, to: retired) }
             if steps > 1 { try ExternalWALDirectory(layout).handOver(wal, retired: retired) }
-            if steps > 2 { try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data) }
-            if steps > 3 { try DurableFile.move(layout.staged, to: layout.data) }
-            #expect(try converted.swapIntoPlace(in: layout, programs: "/usr/15/bin") == retired)
+            if steps > 2 { try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.dataDirectory) }
+            if steps > 3 { try DurableFile.move(layout.stagedDirectory, to: layout.dataDirectory) }
+            #expect(try converted.swapIntoPlace(in: layout, binaries: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
             #expect(FileReading.linkTarget(FilePath("\(root)/data/pg_wal")) == wal)
             #expect(try FileReading.names(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
             #expect(!FileReading.exists(layout.workspace.path))
             #expect(
                 BinDirectoryOverride.read(FilePath("\(root)/data"))
-                    == BinDirectoryOverride(configured: "/usr/15/bin", directory: "/usr/17/bin"))
+                    == BinDirectoryOverride(configuredDirectory: "/usr/15/bin", directory: "/usr/17/bin"))
         }
     }
 
     @Test func `an upgrade that an earlier release has converted is completed`() async throws {
         try await with { root, layout in
-            try FileTree.remove(layout.staged)
+            try FileTree.remove(layout.stagedDirectory)
             let marker = #"{"identifier":"7000000000000000002","old_version":15,"bin_dir":"/usr/17/bin"}"#
             try write(["data/PG_VERSION": "17\n", "converted": marker], in: layout.workspace.path)
-            _ = try #require(ConvertedDatabase.read(in: layout)).swapIntoPlace(in: layout, programs: "/usr/15/bin")
+            _ = try #require(ConvertedDatabase.read(in: layout)).swapIntoPlace(in: layout, binaries: "/usr/15/bin")
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(root, "data-old-15/PG_VERSION") == "15\n")
         }
     }
@@ -141,10 +141,10 @@ import Testing
         try await with { root, layout in
             try write(["data/global/pg_control.old": "old"], in: root)
             try converted(root).write(in: layout)
-            try DurableFile.move(layout.data, to: FilePath("\(root)/aside"))
+            try DurableFile.move(layout.dataDirectory, to: FilePath("\(root)/aside"))
             await #expect(throws: (any Error).self) { try await layout.rollBack(time: SystemTime()) }
-            #expect(text(layout.staged, "PG_VERSION") == "17\n")
-            try DurableFile.move(FilePath("\(root)/aside"), to: layout.data)
+            #expect(text(layout.stagedDirectory, "PG_VERSION") == "17\n")
+            try DurableFile.move(FilePath("\(root)/aside"), to: layout.dataDirectory)
             try await layout.rollBack(time: SystemTime())
             #expect(try FileReading.names(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
         }
@@ -158,14 +158,14 @@ import Testing
             let tool = try DetachedProcess.start(
                 "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.markerVariable: layout.workspace.path.string])
             defer { _ = try? tool.send(SIGKILL) }
-            try await layout.workspace.terminateProcesses(on: [layout.data], time: SystemTime())
+            try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemTime())
             #expect(tool.hasExited && !reader.hasExited)
         }
     }
 
     @Test func `the configured bin_dir is overridden until somebody changes it`() async throws {
         try await with { root, layout in
-            let data = layout.data.string
+            let data = layout.dataDirectory.string
             try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: FilePath(data))
             // The second upgrade finds the first one's binaries in use.
             try BinDirectoryOverride.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: FilePath(data))

@@ -11,7 +11,7 @@ import Testing
 @Suite struct UpgradeTextTests {
     @Test func `programs of another version are looked for where packages have them`() {
         func folders(_ folder: String) -> [String] {
-            PostgresPrograms(binDirectory: FilePath(folder)).candidateDirectories(of: 17, insteadOf: 15).map(\.string)
+            PostgresBinaries(binDirectory: FilePath(folder)).candidateDirectories(of: 17, insteadOf: 15).map(\.string)
         }
         #expect(folders("/usr/lib/postgresql/15/bin").first == "/usr/lib/postgresql/17/bin")
         #expect(folders("/usr/pgsql-15/bin").first == "/usr/pgsql-17/bin")
@@ -27,7 +27,7 @@ import Testing
             """
         let offer = VersionCapabilities(singleUserOutput: text)
         #expect(offer.defaults == ["work_mem": "4096", "search_path": "\"$user\", public"])
-        #expect(offer.extensions == ["uuid-ossp": "1.1"])
+        #expect(offer.extensionVersions == ["uuid-ossp": "1.1"])
         #expect(offer.changedDefaults(from: ["work_mem": "1024", "search_path": ""]) == ["work_mem 1024 → 4096"])
     }
 

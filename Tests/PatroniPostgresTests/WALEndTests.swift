@@ -19,7 +19,7 @@ import Testing
     }
 
     private func folder(_ member: TestMember) throws -> WALDirectory {
-        try WALDirectory(member.server.files.wal, timelines: [Timeline(1)])
+        try WALDirectory(member.server.files.walDirectory, timelines: [Timeline(1)])
     }
 
     /// Fills `count` pages with zeros, beginning with the second page after `position`.
@@ -27,7 +27,7 @@ import Testing
         let wal = try folder(member)
         let page = wal.header.pageSize
         let start = LSN((position.rawValue / page + 2) * page)
-        let file = open("\(wal.path)/\(try #require(wal.file(of: wal.segment(of: start))))", O_WRONLY)
+        let file = open("\(wal.path)/\(try #require(wal.fileName(of: wal.segment(of: start))))", O_WRONLY)
         defer { close(file) }
         let zeros = [UInt8](repeating: 0, count: count * Int(page))
         #expect(pwrite(file, zeros, zeros.count, off_t(start.rawValue % wal.segmentSize)) == zeros.count)
@@ -72,10 +72,10 @@ import Testing
             { old, new, fork in
                 // The first record has 13 pages, so this erases its end and the commit after it.
                 try erasePages(14, after: damaged, of: old)
-                let tail = await tests.keeper(old).preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
-                #expect(tail.loss?.transactions == (hasLaterCommit ? 1 : nil))
+                let tail = await tests.keeper(old).preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+                #expect(tail.loss?.transactionCount == (hasLaterCommit ? 1 : nil))
                 #expect(tail.problems.contains { $0.hasPrefix("could not read the WAL at") })
-                #expect(try #require(tail.end) >= fork.minimumEnd)
+                #expect(try #require(tail.endLSN) >= fork.minimumEnd)
                 #expect(tail.directory != nil)
             })
     }
@@ -85,11 +85,11 @@ import Testing
         try await tests.split(alone: ["SELECT pg_switch_wal()", "INSERT INTO t VALUES (2)"]) { old, new, fork in
             var keeper = tests.keeper(old)
             keeper.readTimeout = .zero
-            let tail = await keeper.preserve(fork, names: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            let tail = await keeper.preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.loss == nil)
             let copy = try WALDirectory(FilePath(try #require(tail.directory)), timelines: tail.timelines)
-            let reading = DivergedWALScanner(wal: copy, fork: tail.fork, deadline: soon(), time: time)
-            #expect(try reading.countRows(from: try #require(tail.begin)).rows.transactions == 1)
+            let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)
+            #expect(try reading.countRows(from: try #require(tail.preservedStartLSN)).rows.transactions == 1)
         }
     }
 

@@ -29,13 +29,13 @@ import Testing
             var isQuiet = false
             for _ in 0..<20 where !isQuiet {
                 let before = try await inspection.query(Self.position, by: soon())
-                _ = await trial.report(.readOnlyCheck, by: soon(10))
+                _ = await trial.run(.readOnlyCheck, by: soon(10))
                 isQuiet = try await inspection.query(Self.position, by: soon()) == before
             }
             #expect(isQuiet, "a look writes nothing")
             try await set("synchronous_standby_names = 'nowhere'")
             await wait(for: .unconfirmed)
-            #expect(await trial.report(by: soon(10))?.standbyNames == "nowhere")
+            #expect(await trial.run(by: soon(10))?.standbyNames == "nowhere")
             try await set("synchronous_standby_names = ''")
             await wait(for: .written)
             try await set("default_transaction_read_only = on")
@@ -52,8 +52,8 @@ import Testing
 
     private func reach(_ outcome: WriteReport.Outcome, _ trial: WriteProbe, _ kind: WriteProbeKind) async {
         let end = soon(20)
-        var report = await trial.report(kind, by: soon(10))
-        while report?.outcome != outcome, time.now < end { report = await trial.report(kind, by: soon(10)) }
+        var report = await trial.run(kind, by: soon(10))
+        while report?.outcome != outcome, time.now < end { report = await trial.run(kind, by: soon(10)) }
         #expect(report?.outcome == outcome)
     }
 
@@ -87,7 +87,7 @@ import Testing
             _ = try await server.start()
             let standby = try await TestServer(standbyOf: server)
             _ = try await standby.start()
-            #expect(await WriteProbe(settings: standby.settings).report(by: soon(10)) == nil)
+            #expect(await WriteProbe(settings: standby.settings).run(by: soon(10)) == nil)
             await standby.remove()
         }
     }

@@ -26,14 +26,14 @@ import Testing
     }
 
     private func settings() async throws -> AdoptedSettings {
-        AdoptedSettings(facts: try JSON.parse(try await psql(AdoptedSettings.query)))
+        AdoptedSettings(queryResult: try JSON.parse(try await psql(AdoptedSettings.query)))
     }
 
     private func configuration(_ parameters: JSON?, hba: [String] = [], isSynchronous: Bool = false) -> JSONObject {
         var tree: JSONObject = [
             "postgresql": ["data_dir": "/srv/shop"], "bootstrap": ["dcs": ["synchronous_mode": .bool(isSynchronous)]],
         ]
-        Adoption(draft: [
+        Adoption(generatedConfiguration: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": parameters ?? [:]]]],
             "postgresql": ["pg_hba": JSON(strings: hba)],
         ]).apply(to: &tree)
@@ -70,17 +70,17 @@ import Testing
                 "work_mem": "9MB", "tcp_keepalives_idle": "77", "app.tenant": "it's", "app.key_file": "",
                 "app.flag": #"a "b""#, "max_connections": "60", "temp_buffers": "9MB",
             ]
-            #expect(found.facts["values"].stringDictionary.filter { expected[$0.key] != nil } == expected)
-            let tree = configuration(found.facts["values"])
+            #expect(found.queryResult["values"].stringDictionary.filter { expected[$0.key] != nil } == expected)
+            let tree = configuration(found.queryResult["values"])
             #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?["app.key_file"] == "")
             #expect(try found.verify(against: tree).contains { $0.hasPrefix("raise wal_log_hints") })
 
-            let adoption = Adoption(draft: ["postgresql": ["data_dir": .string(root + "/data")]])
+            let adoption = Adoption(generatedConfiguration: ["postgresql": ["data_dir": .string(root + "/data")]])
             #expect(try await !adoption.hasUnloggedRelations(postgres))
             _ = try await psql("CREATE UNLOGGED TABLE cache (n int)")
             #expect(try await adoption.hasUnloggedRelations(postgres))
 
-            var incomplete = found.facts["values"]?.object ?? [:]
+            var incomplete = found.queryResult["values"]?.object ?? [:]
             incomplete["app.tenant"] = .none
             let refusal = await complaint { _ = try found.verify(against: configuration(.object(incomplete))) }
             #expect(refusal.contains("\"app.tenant\" cannot be carried over"))
@@ -94,12 +94,12 @@ import Testing
     }
 
     @Test func `a server with minimal WAL is refused`() async {
-        let found = AdoptedSettings(facts: ["values": ["wal_level": "minimal"]])
+        let found = AdoptedSettings(queryResult: ["values": ["wal_level": "minimal"]])
         #expect(await complaint { _ = try found.verify(against: configuration([:])) }.contains("wal_level"))
     }
 
     @Test func `synchronous replication is not dropped silently`() async throws {
-        let found = AdoptedSettings(facts: ["values": ["synchronous_standby_names": "dr1", "ssl": "off"]])
+        let found = AdoptedSettings(queryResult: ["values": ["synchronous_standby_names": "dr1", "ssl": "off"]])
         #expect(await complaint { _ = try found.verify(against: configuration([:])) }.contains("--synchronous"))
         #expect(try found.verify(against: configuration([:], isSynchronous: true)).first?.contains("dr1") == true)
     }
@@ -109,7 +109,7 @@ import Testing
         ("host all @/etc/admins all md5", false), ("include \"/etc/more\"", false), ("host all a@b all gss", false),
     ])
     func `a rule that would refer to another file is refused`(_ rule: String, _ isRefused: Bool) async {
-        let found = AdoptedSettings(facts: ["pg_hba": "/etc/postgresql/15/main/pg_hba.conf"])
+        let found = AdoptedSettings(queryResult: ["pg_hba": "/etc/postgresql/15/main/pg_hba.conf"])
         let refusal = await complaint { _ = try found.verify(against: configuration([:], hba: [rule])) }
         #expect(refusal.contains("relative path") == isRefused)
     }

@@ -82,12 +82,12 @@ import Testing
         defer { try? FileTree.remove(layout.root) }
         var plan = SetupPlan()
         plan.settings = ["postgresql": ["data_dir": "/srv/shop", "connect_address": "10.0.0.1:5432"]]
-        (plan.nextStep, plan.files, plan.existingServer) = (.database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a"))
+        (plan.nextStep, plan.pemFiles, plan.existingServer) = (.database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a"))
         let machine = NodeRecord(
             scope: "shop", name: "pg1", address: "10.0.0.1", role: .founder, runsEtcd: true, stage: .settingUp(plan))
         try machine.write(layout)
         #expect(try NodeRecord.read(layout) == machine)
-        #expect(try FileOwnership.of(layout.record)?.mode == 0o600)
+        #expect(try FileOwnership.of(layout.nodeRecordFile)?.mode == 0o600)
         try NodeOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).check(
             against: machine, isSameCommand: true)
         for other in [["--name", "pg2"], ["--port", "5433"], ["--address", "10.0.0.2"], ["--data-dir", "/srv/b"]] {

@@ -72,10 +72,10 @@ import Testing
             await complaint { try EtcdStartCheckCommand.check(node.layout, installed: version) }
         }
         #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
-        try EtcdUpgradePath(local: "3.5.16", oldest: "3.5.16").record(node.layout, isComplete: true)
+        try EtcdUpgradePath(localVersion: "3.5.16", oldestVersion: "3.5.16").record(node.layout, isComplete: true)
         #expect(await refusal("3.6.4").contains("3.5.26"))
         #expect(await refusal("3.5.26").isEmpty)
-        let upgraded = EtcdUpgradePath(local: "3.5.26", oldest: "3.5.26")
+        let upgraded = EtcdUpgradePath(localVersion: "3.5.26", oldestVersion: "3.5.26")
         try upgraded.record(node.layout, isComplete: false)
         #expect(await refusal("3.6.4").contains("3.5.26"), "the version of an unreachable member is unknown")
         try upgraded.record(node.layout, isComplete: true)

@@ -15,7 +15,7 @@ import Testing
             "key": .string(Base64.encode("/service/shop/" + name)), "value": .string(Base64.encode(value)),
         ]
         try await retrying(within: .seconds(60)) { () throws(NodeError) in
-            _ = try await EtcdAdmin(node.host, seeds: []).call(node.url, "kv/put", body)
+            _ = try await EtcdAdmin(node.host, seedURLs: []).call(node.url, "kv/put", body)
         }
     }
 
@@ -23,7 +23,7 @@ import Testing
     private func marker(on node: TestMachine, within limit: Duration = .seconds(60)) async -> String? {
         try? await retrying(within: limit) { () throws(NodeError) in
             let body: JSONObject = ["key": .string(Base64.encode("/service/shop/marker"))]
-            let response = try await EtcdAdmin(node.host, seeds: []).call(
+            let response = try await EtcdAdmin(node.host, seedURLs: []).call(
                 node.url, "kv/range", body, within: .seconds(2))
             return String(decoding: (response["kvs"]?.array?.first?["value"]).base64Bytes, as: UTF8.self)
         }
@@ -74,10 +74,10 @@ import Testing
             try await plan(file.string, on: pg3),
         ]
         #expect(
-            try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.state)
+            try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.stateDirectory)
                 == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
         #expect(Set(plans.map(\.id)).count == 1)
-        #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.state, force: false) }.contains("--force"))
+        #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.stateDirectory, force: false) }.contains("--force"))
 
         func restore(_ index: Int) async throws {
             nodes[index].stopEtcd()
@@ -106,10 +106,10 @@ import Testing
         pg3.stopEtcd()
         try OwnedFile.remove(pg3.layout.etcdData)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
-        try EtcdUpgradePath(local: "3.4.23", oldest: "3.4.23").record(pg3.layout, isComplete: true)
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestVersion: "3.4.23").record(pg3.layout, isComplete: true)
         #expect(
             await complaint { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }.contains("has been lost"))
-        try EtcdUpgradePath(local: "3.4.23", oldest: "3.4.23").record(pg2.layout, isComplete: true)
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestVersion: "3.4.23").record(pg2.layout, isComplete: true)
         try EtcdStartCheckCommand.check(pg2.layout, installed: nil)
         withExtendedLifetime(nodes) {}
     }

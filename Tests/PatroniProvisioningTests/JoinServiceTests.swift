@@ -124,7 +124,7 @@ import Testing
         var record = witness.record
         record.stage = .settingUp(SetupPlan())
         let client = JoinClient(endpoint: door.place, token: door.token, host: witness.host)
-        let files = try #require(try await client.addingCertificate(to: record).plan).files
+        let files = try #require(try await client.addingCertificate(to: record).plan).pemFiles
         #expect(Array(files.keys) == ["member.pem"])
         try OwnedFile.write(witness.layout.memberIdentity, try #require(files["member.pem"]), for: .owner)
         try await CertificateAuthority(host: witness.host).issue(for: witness.record)

@@ -66,7 +66,7 @@ import Testing
             "external_pid_file": "/run/15-main.pid",
         ]
         var tree = first()
-        Adoption(draft: [
+        Adoption(generatedConfiguration: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": parameters]]],
             "postgresql": ["pg_hba": ["local all all peer"]],
         ]).apply(to: &tree)

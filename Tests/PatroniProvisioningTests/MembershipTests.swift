@@ -25,7 +25,7 @@ import Testing
 
     private func join(_ number: Int, to first: TestMachine) async throws -> TestMachine {
         let node = try await TestMachine(number, beside: first)
-        let admin = try EtcdAdmin(node.host, seeds: [node.url, first.url])
+        let admin = try EtcdAdmin(node.host, seedURLs: [node.url, first.url])
         let added = try await admin.addLearner(node.record.name, at: node.record.address, hasData: false)
         try node.startEtcd(joining: added.voters)
         try EtcdEndpointsFile(layout: node.layout).update(try await admin.promote(node.record.address))
@@ -161,7 +161,7 @@ import Testing
     @Test func `a join that cannot succeed names the cause and is not retried`() async throws {
         let (pg1, admin) = try await first()
         let pg2 = try await TestMachine(2, beside: pg1)
-        let joining = try EtcdAdmin(pg2.host, seeds: [pg2.url, pg1.url])
+        let joining = try EtcdAdmin(pg2.host, seedURLs: [pg2.url, pg1.url])
         let duplicate = await #expect(throws: NodeError.self) {
             try await joining.addLearner("pg1", at: "127.0.0.2", hasData: false)
         }

@@ -38,7 +38,7 @@ import Testing
         #expect(try await run("upgrade").isEmpty)
         let output = try await run("purge")
         for path in [
-            layout.caKey, layout.certificates, layout.etcdConfiguration,
+            layout.caKey, layout.certificateDirectory, layout.etcdConfigurationDirectory,
             layout.configurationFile.appendingSuffix(".left"),
         ] {
             #expect(

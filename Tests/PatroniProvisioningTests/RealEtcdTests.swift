@@ -22,16 +22,16 @@ import Testing
     {
         let (pg1, admin) = try await first()
         let pg2 = try await TestMachine(2, beside: pg1)
-        let joining = try EtcdAdmin(pg2.host, seeds: [pg2.url, pg1.url])
+        let joining = try EtcdAdmin(pg2.host, seedURLs: [pg2.url, pg1.url])
         _ = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
         let added = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
         #expect(added.members.map(\.isLearner) == [true, false], "sorted by label, and the learner has no name yet")
         #expect(added.hasQuorum && !added.isFullyHealthy)
         // A voter that has not started would have stopped all writes.
         try await admin.call(pg1.url, "kv/put", ["key": "YQ=="])
-        let snapshots = try FileReading.names(in: pg2.layout.snapshots)
+        let snapshots = try FileReading.names(in: pg2.layout.snapshotDirectory)
         #expect(snapshots.count == 1)
-        try await pg2.host.tools.run(["etcdctl", "snapshot", "status", "\(pg2.layout.snapshots)/\(snapshots[0])"])
+        try await pg2.host.tools.run(["etcdctl", "snapshot", "status", "\(pg2.layout.snapshotDirectory)/\(snapshots[0])"])
 
         try pg2.startEtcd(joining: added.voters)
         _ = try await joining.promote("127.0.0.2")

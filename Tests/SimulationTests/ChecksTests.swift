@@ -102,7 +102,7 @@ import Testing
     func healing() {
         let world = world()
         world.checks.checkFinalState(world)
-        #expect(world.violation?.invariant == .healing)
+        #expect(world.violation?.invariant == .clusterRecovers)
     }
 
     @Test("5: a promotion in maintenance mode")
@@ -113,25 +113,25 @@ import Testing
         let now = Observation(
             now: world.now, wallTime: WallTime(secondsSince1970: 0), me: "alpha", settings: settings,
             dcs: .cluster(Cluster()), directory: .empty, server: .stopped)
-        let verdict = Verdict(decision: .act(.begin(.promote), because: .promotedByHolding), rule: "a/b")
-        world.checks.checkDecision(world, Incarnation(number: 0, member: 0), verdict, Cycle(now, RuleMemory()))
-        #expect(world.violation?.invariant == .pause)
+        let verdict = RuleVerdict(decision: .act(.begin(.promote), because: .promotedByHolding), rule: "a/b")
+        world.checks.checkDecision(world, Incarnation(number: 0, member: 0), verdict, DecisionCycle(now, RuleState()))
+        #expect(world.violation?.invariant == .maintenanceModeRespected)
     }
 
     @Test("6: a sync key that contradicts itself, a history out of order, another identity")
     func keys() throws {
         let first = world()
         first.mutateDCS { $0.put(ClusterKey.sync, SyncState(leader: "alpha", standbys: ["alpha"]).json.text()) }
-        #expect(first.violation?.invariant == .keys)
+        #expect(first.violation?.invariant == .consistentDCSKeys)
         let second = world()
         let row = TimelineHistory.Row(timeline: Timeline(1), switchpoint: LSN(1), reason: "")
         second.mutateDCS { $0.put(ClusterKey.history, TimelineHistory(rows: [row, row]).json.text()) }
-        #expect(second.violation?.invariant == .keys)
+        #expect(second.violation?.invariant == .consistentDCSKeys)
         let third = world()
         for text in ["7000000000000000001", "7000000000000000002"] {
             third.mutateDCS { $0.put(ClusterKey.initialize, text) }
         }
-        #expect(third.violation?.invariant == .keys)
+        #expect(third.violation?.invariant == .consistentDCSKeys)
     }
 
     @Test("8: a standby leader releases its lock when its cluster is promoted", arguments: [true, false])
@@ -141,7 +141,7 @@ import Testing
         let life = Incarnation(number: 0, member: 1)
         if hasLease { life.lease = .held(until: world.members[1].clock.local(world.now) + .seconds(300)) }
         world.members[1].incarnation = life
-        let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.section)]
+        let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.standbyClusterSection)]
         world.mutateDCS { $0.put(ClusterKey.configuration, configuration.text()) }
         let session = world.dcs.grant(.seconds(300), at: world.now)
         world.mutateDCS { $0.put(ClusterKey.leader, "beta", session: session) }

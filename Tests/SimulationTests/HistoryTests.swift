@@ -21,7 +21,7 @@ func simulate(_ plan: HistoryPlan) async -> HistoryResult {
     func isDeterministic(seed: UInt64) async {
         let first = await simulate(HistoryPlan(seed: seed))
         let second = await simulate(HistoryPlan(seed: seed))
-        #expect(first.statistics.hash == second.statistics.hash)
+        #expect(first.statistics.traceHash == second.statistics.traceHash)
         #expect(first.statistics.events == second.statistics.events)
         #expect(first.statistics.cycles > 100)
     }
@@ -30,7 +30,7 @@ func simulate(_ plan: HistoryPlan) async -> HistoryResult {
     func seedsDiffer() async {
         let first = await simulate(HistoryPlan(seed: 1, mode: .calm))
         let second = await simulate(HistoryPlan(seed: 2, mode: .calm))
-        #expect(first.statistics.hash != second.statistics.hash)
+        #expect(first.statistics.traceHash != second.statistics.traceHash)
     }
 
     @Test("Where nothing goes wrong, the first member leads and all others follow it")
@@ -39,7 +39,7 @@ func simulate(_ plan: HistoryPlan) async -> HistoryResult {
         #expect(result.violation == nil)
         // initdb's own beginning does not count as one.
         #expect(result.statistics.promotions == 0)
-        #expect(result.statistics.copies == result.plan.members.count - 1)
+        #expect(result.statistics.baseBackups == result.plan.members.count - 1)
     }
 
     @Test("No seed of a small budget breaks a promise", arguments: [0, 1, 2, 3] as [UInt64])

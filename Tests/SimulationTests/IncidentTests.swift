@@ -11,7 +11,7 @@ import Testing
     private var cloneDuringFailsafe: HistoryPlan {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3) + [HistoryPlan.MemberPlan(isSpare: true)]
-        plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
+        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
         (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
         (plan.isIdle, plan.keepsClone, plan.earlyExitAfter) = (true, true, .seconds(10))
         plan.faults = [
@@ -25,7 +25,7 @@ import Testing
         var plan = cloneDuringFailsafe
         let result = await simulate(plan)
         #expect(result.violation?.explanation == nil)
-        #expect(result.statistics.promotions == 0 && result.statistics.halts > 0)
+        #expect(result.statistics.promotions == 0 && result.statistics.agentHalts > 0)
         plan.rules = plan.rules.map { $0.without(["leader-race/promised-to-this-name"]) }
         #expect(await simulate(plan).violation?.invariant == .oneWriter)
     }

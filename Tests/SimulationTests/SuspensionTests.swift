@@ -14,8 +14,8 @@ import Testing
     {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: members)
-        plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
-        plan.dynamic.apply(patch: settings)
+        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
+        plan.dynamicConfiguration.apply(patch: settings)
         (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
         (plan.length, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))
         plan.faults = faults.map { PlannedFault(fault: $0.0, start: .seconds($0.at), duration: .seconds($0.lasts)) }
@@ -98,13 +98,13 @@ import Testing
 
     @Test func `a new agent without the DCS revokes the promotion`() async {
         var plan = orphanedPromotion(hasFencer: false, agentReturnsAfter: 1)
-        plan.dynamic.apply(patch: ["retry_timeout": 3, "sealed_failover": "always"])
+        plan.dynamicConfiguration.apply(patch: ["retry_timeout": 3, "sealed_failover": "always"])
         expect(await events(of: 1, in: plan), has: ["inherited-promotion/stop"], lacks: ["is a primary on timeline"])
     }
 
     @Test func `the model completes a long replay without its agent`() async {
         var plan = orphanedPromotion(hasFencer: false, agentReturnsAfter: 80)
-        plan.dynamic.apply(patch: ["ttl": 120])
+        plan.dynamicConfiguration.apply(patch: ["ttl": 120])
         expect(await events(of: 1, in: plan), has: ["the agent dies", "is a primary on timeline"], lacks: [])
     }
 }

@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test func `every variable is a setting, or one of the entrypoint's own`() throws {
-        let known = Set((Schema.local + Schema.dynamic).flatMap(\.environment).map { "PATRONI_" + $0 })
+        let known = Set((Schema.local + Schema.dynamic).flatMap(\.environmentVariables).map { "PATRONI_" + $0 })
         let hasKubernetes = known.contains { $0.hasPrefix("PATRONI_KUBERNETES_") }
         let entrypoint = try #require(
             SourceTree.files(below: "deploy/image").first { $0.path.hasSuffix("/entrypoint") }
@@ -144,7 +144,7 @@ import Testing
         let script = try #require(SourceTree.file("deploy/schema/chart-values")).text
         let values = try #require(try JSON.parse(schema)["properties"])
         func isKnown(_ setting: Setting, in value: String) -> Bool {
-            let found = setting.keys.reduce(values[value]) { $0?["properties"]?[$1] }
+            let found = setting.pathComponents.reduce(values[value]) { $0?["properties"]?[$1] }
             return found?["description"]?.string == setting.help
         }
         for setting in Schema.dynamic {
@@ -152,7 +152,7 @@ import Testing
         }
         for setting in Schema.local where !isKnown(setting, in: "config") {
             // What the chart sets itself, or has no use for, the script names.
-            let isLeftOut = script.contains("'\(setting.path)'") || script.contains("'\(setting.keys[0]).'")
+            let isLeftOut = script.contains("'\(setting.path)'") || script.contains("'\(setting.pathComponents[0]).'")
             #expect(isLeftOut, "\(setting.path): run deploy/schema/chart-values")
         }
     }

@@ -77,12 +77,12 @@ import Testing
     }
 
     private static func section(of setting: Setting) -> String {
-        setting.keys.count > 1 ? setting.keys[0] : "The member"
+        setting.pathComponents.count > 1 ? setting.pathComponents[0] : "The member"
     }
 
     private static func row(_ setting: Setting) -> String {
         let fallback = setting.isRequired ? "required" : setting.defaultValue.map { "`\($0.text())`" } ?? ""
-        let variable = setting.environment.first.map { "`PATRONI_\($0)`" } ?? ""
+        let variable = setting.environmentVariables.first.map { "`PATRONI_\($0)`" } ?? ""
         let cells = [
             "`\(setting.path)`", words(for: setting.kind), fallback, words(for: setting.effect), variable, setting.help,
         ]
@@ -110,13 +110,13 @@ import Testing
         }
     }
 
-    private static func words(for effect: Setting.Effect) -> String {
+    private static func words(for effect: Setting.ChangeEffect) -> String {
         switch effect {
         case .reload: "reload"
-        case .restart: "restart"
+        case .agentRestart: "restart"
         case .bootstrap: "bootstrap"
         case .nextCycle: "next turn"
-        case .pendingRestart: "pending restart"
+        case .postgresRestart: "pending restart"
         }
     }
 }

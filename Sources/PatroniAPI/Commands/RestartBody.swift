@@ -22,7 +22,7 @@ struct RestartBody: Sendable, Hashable {
                     [.primary, .standbyLeader, .replica].contains(role)
                 else { throw Rejection(400, "PostgreSQL role should be either primary, standby_leader, or replica") }
                 request.role = role
-            case "postgres_version": request.olderThan = try Self.version(value)
+            case "postgres_version": request.onlyIfVersionBelow = try Self.version(value)
             case "timeout":
                 guard let seconds = Self.seconds(value), seconds > 0 else {
                     throw Rejection(400, "Timeout should be a positive number of seconds")
@@ -84,7 +84,7 @@ enum Schedule {
         guard parsed.hasZone else {
             throw Rejection(400, "Timezone information is mandatory for the scheduled \(action)")
         }
-        let schedule = ScheduledTime(WallTime(parsed.parts), offset: parsed.parts.offset)
+        let schedule = ScheduledTime(WallTime(parsed.parts), utcOffsetSeconds: parsed.parts.utcOffsetSeconds)
         if schedule.time < now { throw Rejection(422, "Cannot schedule \(action) in the past") }
         return schedule
     }

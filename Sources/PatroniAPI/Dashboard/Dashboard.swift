@@ -22,11 +22,11 @@ actor Dashboard {
     private var lastSentAt = Moment(nanoseconds: 0)
     private var samples = SampleRing()
     private var peers = PeerStatusCache()
-    private var missed = AbsentMemberTracker()
+    private var absentMembers = AbsentMemberTracker()
     /// The last cluster state read from the DCS, which might currently be unreachable.
     private var lastCluster: Cluster?
     /// The result of the write probe on this member, if it is the leader.
-    private var ownWrites: WriteReport?
+    private var localWriteReport: WriteReport?
     private var isPollingPeers = false
     private var samplingTask: Task<Void, Never>?
     private var updateTask: Task<Void, Never>?
@@ -78,7 +78,7 @@ actor Dashboard {
     /// Discards the peer data from earlier viewers, which might be stale, and polls again. The wait is limited so that
     /// a hanging member does not delay the page for long. A blocked write is detected after four seconds.
     private func refreshForFirstViewer() async {
-        (peers, ownWrites, lastCluster) = (PeerStatusCache(), nil, nil)
+        (peers, localWriteReport, lastCluster) = (PeerStatusCache(), nil, nil)
         _ = await collectState()
         let end = time.now + .seconds(5)
         while isPollingPeers, time.now < end { await time.sleep(until: time.now + .milliseconds(20)) }
@@ -119,13 +119,13 @@ actor Dashboard {
         let log = await backend.flightLog()
         let etcd = await EtcdReport.read(scope: snapshot.scope, by: snapshot.name, time: time)
         // If the DCS is unreachable, the first viewer starts from the last cluster state that the HA loop read.
-        if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastCluster : nil) {
+        if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastClusterWithLeader : nil) {
             lastCluster = cluster
-            missed.update(with: cluster, at: time.wallTime)
+            absentMembers.update(with: cluster, at: time.wallTime)
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: ownWrites, missingSince: missed.absentSince,
+            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: localWriteReport, missingSince: absentMembers.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
     }
@@ -135,11 +135,11 @@ actor Dashboard {
         guard !isPollingPeers, let cluster = lastCluster, peers.isStale(at: time.now) else { return }
         isPollingPeers = true
         let withStories = peers.beginHistoryPollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
-        let (asking, known) = (DashboardPeers(backend: backend, time: time), peers.answers)
-        let others = missed.allMembers.filter { $0.name != snapshot.name }
+        let (asking, known) = (DashboardPeers(backend: backend, time: time), peers.responses)
+        let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
-            if leader == snapshot.name { ownWrites = await writes.newest() } else { ownWrites = nil }
+            if leader == snapshot.name { localWriteReport = await writes.recentReport() } else { localWriteReport = nil }
             peers.update(
                 await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)

@@ -17,18 +17,18 @@ struct DashboardPeers {
     ) async -> [MemberName: MemberResponse] {
         await members.queryAll { member in
             let old = previous[member.name]
-            async let page = backend.page("patroni", of: member)
-            async let why = includesHistory ? backend.page("why", of: member) : nil
-            var answer = MemberResponse(status: .unreachable("does not answer"))
-            if let page = await page, page.object != nil { answer.status = .page(page) }
-            if member.name == leader || answer.acceptsWrites {
-                answer.writes = WriteReport(json: await backend.page("writes", of: member))
+            async let page = backend.fetchJSON("patroni", from: member)
+            async let why = includesHistory ? backend.fetchJSON("why", from: member) : nil
+            var response = MemberResponse(status: .unreachable("does not answer"))
+            if let page = await page, page.object != nil { response.status = .reachable(page) }
+            if member.name == leader || response.acceptsWrites {
+                response.writes = WriteReport(json: await backend.fetchJSON("writes", from: member))
             }
             let story = await why
-            answer.why = story?["recent"] == nil ? old?.why : story
-            answer.clockAhead =
+            response.whyResponse = story?["recent"] == nil ? old?.whyResponse : story
+            response.clockAhead =
                 story.flatMap { MemberResponse.clockAhead(in: $0, of: time.wallTime) } ?? old?.clockAhead ?? .zero
-            return answer
+            return response
         }
     }
 }

@@ -21,10 +21,10 @@ struct DashboardView {
     var fields: JSONObject {
         var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
-        var answers = peers.answers
-        answers[snapshot.name] = MemberResponse(status: .page(status), why: .object(why), writes: writes)
-        let cluster = snapshot.cluster == nil ? cluster?.updated(with: answers) : cluster
-        let assessment = assessment(cluster, answers)
+        var responses = peers.responses
+        responses[snapshot.name] = MemberResponse(status: .reachable(status), whyResponse: .object(why), writes: writes)
+        let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
+        let assessment = assessment(cluster, responses)
         // Omit the response time, which would make every event differ.
         why["at"] = nil
         why["remembered"] = nil
@@ -46,12 +46,12 @@ struct DashboardView {
     }
 
     /// Assesses the cluster. All times are measured on this member's clock.
-    private func assessment(_ cluster: Cluster?, _ answers: [MemberName: MemberResponse]) -> Assessment {
+    private func assessment(_ cluster: Cluster?, _ responses: [MemberName: MemberResponse]) -> Assessment {
         Assessment(
             ClusterFacts(
                 scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, at: wallTime,
                 dcsError: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
-                responses: answers, absentSince: missingSince))
+                responses: responses, absentSince: missingSince))
     }
 
     /// The leader changes from this member's flight record and from those of the other members.
@@ -68,7 +68,7 @@ struct DashboardView {
         let end: WallTime? =
             leader.name == snapshot.name
             ? snapshot.leaderUntil.map { wallTime + ($0 - now) }
-            : peers.dcsSeen[leader.name].map { $0 + ttl }
+            : peers.lastDCSContact[leader.name].map { $0 + ttl }
         guard let end else { return .null }
         // Round to whole seconds, because otherwise every event would differ.
         let until = WallTime(secondsSince1970: end.secondsSince1970)

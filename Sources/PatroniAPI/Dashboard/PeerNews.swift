@@ -5,10 +5,10 @@ import PatroniDiagnostics
 import PatroniSupport
 
 struct PeerStatusCache {
-    private(set) var answers: [MemberName: MemberResponse] = [:]
+    private(set) var responses: [MemberName: MemberResponse] = [:]
     /// When each member last reached the DCS. A member that has been unresponsive since before the first viewer
     /// connected gets the time of the first poll, because it might have reached the DCS just before.
-    private(set) var dcsSeen: [MemberName: WallTime] = [:]
+    private(set) var lastDCSContact: [MemberName: WallTime] = [:]
     private var polledAt: Moment?
     private var historyPolledAt: Moment?
     private var timeline: Timeline?
@@ -23,12 +23,12 @@ struct PeerStatusCache {
         return true
     }
 
-    mutating func update(_ answers: [MemberName: MemberResponse], at now: Moment, _ wallTime: WallTime) {
-        for (name, answer) in answers { dcsSeen[name] = answer.dcsLastSeen ?? dcsSeen[name] ?? wallTime }
-        (self.answers, polledAt) = (answers, now)
+    mutating func update(_ responses: [MemberName: MemberResponse], at now: Moment, _ wallTime: WallTime) {
+        for (name, response) in responses { lastDCSContact[name] = response.dcsLastSeen ?? lastDCSContact[name] ?? wallTime }
+        (self.responses, polledAt) = (responses, now)
     }
 
     var leaderChanges: [JSONObject] {
-        answers.sorted { $0.key < $1.key }.compactMap { $0.value.why?["last_leader_change"]?.object }
+        responses.sorted { $0.key < $1.key }.compactMap { $0.value.whyResponse?["last_leader_change"]?.object }
     }
 }

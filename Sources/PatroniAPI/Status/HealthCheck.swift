@@ -92,7 +92,7 @@ struct HealthCheck: Sendable {
         guard !leader.forbidsReplica, server.role == .replica, server.isRunning,
             !snapshot.tags.excludesLoadBalancing
         else { return false }
-        if let wanted = Self.value("replication_state", query), wanted != server.standby?.replicationState {
+        if let desired = Self.value("replication_state", query), desired != server.standby?.replicationState {
             return false
         }
         guard let limit = Self.value("lag", query).flatMap({ SettingNumber.integer($0, unit: "B") }) else { return true }
@@ -127,11 +127,11 @@ struct HealthCheck: Sendable {
 
     /// The result of `/liveness`: whether the HA loop is still running. A replica is allowed twice the delay of a
     /// primary (API-056).
-    var isAlive: Bool {
+    var isLoopAlive: Bool {
         if snapshot.settings.isPaused { return true }
         let isPrimary = snapshot.role == .primary && snapshot.server.hasPostmaster
         let timeout = isPrimary ? snapshot.settings.ttl : snapshot.settings.ttl + snapshot.settings.ttl
-        return now < snapshot.nextCycle + timeout
+        return now < snapshot.nextCycleDueAt + timeout
     }
 
     /// Evaluates `/readiness`. Returns the reason to log, or nil if the member is ready (API-057 to API-059). A leader

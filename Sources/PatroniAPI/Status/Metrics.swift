@@ -16,12 +16,12 @@ enum Metrics {
         addCluster(snapshot, server, now, to: &page)
         addState(server, to: &page)
         addSealing(snapshot, to: &page)
-        if let loss = snapshot.loss?.loss {
+        if let loss = snapshot.lastDivergedWAL?.loss {
             page.gauge(
                 "patroni_lost_transactions",
                 "How many transactions of this member were lost when it last came back to the cluster.",
-                Int64(loss.transactions))
-            page.gauge("patroni_lost_rows", "How many rows these transactions had changed.", Int64(loss.rows))
+                Int64(loss.transactionCount))
+            page.gauge("patroni_lost_rows", "How many rows these transactions had changed.", Int64(loss.rowCount))
         }
         if let isBlocked = writes?.isBlocked {
             page.gauge(
@@ -49,7 +49,7 @@ enum Metrics {
 
     private static func addServer(_ snapshot: StatusSnapshot, _ server: ServerSummary, to page: inout Page) {
         page.add(
-            "patroni_version", "gauge", "Patroni semver without periods.", paddedVersion(snapshot.version))
+            "patroni_version", "gauge", "Patroni semver without periods.", paddedVersion(snapshot.patroniVersion))
         page.gauge("patroni_postgres_running", "Value is 1 if Postgres is running, 0 otherwise.", server.isRunning)
         page.add(
             "patroni_postmaster_start_time", "gauge", "Epoch seconds since Postgres started.",
@@ -143,11 +143,11 @@ enum Metrics {
         page.add(
             "patroni_sealed_takeovers_total", "counter",
             "How often this node took over from a silent leader since the agent's start.",
-            String(snapshot.sealing.takeovers))
+            String(snapshot.sealedFailoverCounts.takeovers))
         page.add(
             "patroni_writes_held_total", "counter",
             "How often Postgres stood still because neither enough standbys nor the DCS answered.",
-            String(snapshot.sealing.suspensions))
+            String(snapshot.sealedFailoverCounts.suspensions))
     }
 
     /// A state's number is its position in `MemberState` (API-126).

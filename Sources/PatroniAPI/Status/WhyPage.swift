@@ -26,17 +26,17 @@ struct WhyPage: Sendable {
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
         currentProblem?.add(to: &out)
         addCauses(to: &out)
-        if let sealing { out["sealed_failover"] = .object(sealing) }
+        if let sealedFailoverStatus { out["sealed_failover"] = .object(sealedFailoverStatus) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
         out["last_leader_change"] = stories.last(where: \.isLeaderChange).map { .object($0.json) } ?? .null
         out["last_failure"] = lastFailure.map { .object($0) } ?? .null
-        if let lost = snapshot.loss {
+        if let lost = snapshot.lastDivergedWAL {
             // Table names are omitted, because this endpoint requires no authentication.
             out["lost"] = [
-                "at": .string(lost.at.iso8601()), "timeline": .int(Int64(lost.timeline.rawValue)),
-                "fork": .string("\(lost.fork)"),
-                "transactions": lost.loss.map { .int(Int64($0.transactions)) } ?? .null,
-                "rows": lost.loss.map { .int(Int64($0.rows)) } ?? .null, "text": .string(lost.summary),
+                "at": .string(lost.discardedAt.iso8601()), "timeline": .int(Int64(lost.commonTimeline.rawValue)),
+                "fork": .string("\(lost.forkLSN)"),
+                "transactions": lost.loss.map { .int(Int64($0.transactionCount)) } ?? .null,
+                "rows": lost.loss.map { .int(Int64($0.rowCount)) } ?? .null, "text": .string(lost.summary),
             ]
         }
         out["recent"] = .array(recentLines.map { .object($0.json) })
@@ -47,7 +47,7 @@ struct WhyPage: Sendable {
 
     /// The members and settings as last read. `patronictl` uses them to find the members while the DCS is unreachable.
     private var lastKnownCluster: JSONObject? {
-        guard let cluster = snapshot.cluster ?? snapshot.lastCluster else { return nil }
+        guard let cluster = snapshot.cluster ?? snapshot.lastClusterWithLeader else { return nil }
         var settings = cluster.configuration?.values ?? JSONObject()
         // Keep only the settings that are needed to assess the cluster.
         for name in ["postgresql", "slots", "ignore_slots"] { settings[name] = nil }
@@ -57,7 +57,7 @@ struct WhyPage: Sendable {
 
     /// Whether sealed failover is possible, or why a failover has to wait for the lease. It is reported in synchronous
     /// mode and with `sealed_failover: always`.
-    private var sealing: JSONObject? {
+    private var sealedFailoverStatus: JSONObject? {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover, let cluster = snapshot.cluster else {
             return nil
         }

@@ -24,7 +24,7 @@ actor WriteProbeCache {
     }
 
     /// Returns a recent report, or nil if this member is not a primary.
-    func newest(_ kind: WriteProbeKind = .commit) async -> WriteReport? {
+    func recentReport(_ kind: WriteProbeKind = .commit) async -> WriteReport? {
         if let last = last[kind], time.now - last.at < Self.lifetime { return last.report }
         if let probe = runningProbes[kind] { return await probe.value }
         let task = Task { [backend] in await backend.probeWrite(kind) }

@@ -17,7 +17,7 @@ struct ConfigurationDraft {
     /// Creates a draft for a new cluster on this host. `address` is the address at which other hosts reach it. If it is
     /// nil, the draft uses the host name and listens on all addresses. `version` is the major version of PostgreSQL, or
     /// nil if it is not installed (CFG-308).
-    init(host: String = SystemInfo.hostName, address: String?, version: Int? = nil, programs: FilePath = "") {
+    init(host: String = SystemInfo.hostName, address: String?, version: Int? = nil, binaries: FilePath = "") {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
         let method = version < 10 ? "md5" : "scram-sha-256"
@@ -41,7 +41,7 @@ struct ConfigurationDraft {
             ],
             "postgresql": [
                 "listen": .string("\(listen):5432"), "connect_address": .string("\(own):5432"),
-                "data_dir": .string(Self.placeholder), "bin_dir": .string(programs.string), "authentication": .object(users),
+                "data_dir": .string(Self.placeholder), "bin_dir": .string(binaries.string), "authentication": .object(users),
                 "pg_hba": [
                     "local all all peer", .string("host all all all \(method)"),
                     .string("host replication replicator all \(method)"),

@@ -24,10 +24,10 @@ struct DraftCommand {
         switch source {
         case .sample:
             let directory = environment["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
-            let programs = await offPool { directory ?? BinDirectoryLocator.installedDirectory() ?? "" }
-            let version = await PostgresPrograms(binDirectory: programs).majorVersion(
+            let binaries = await offPool { directory ?? BinDirectoryLocator.installedDirectory() ?? "" }
+            let version = await PostgresBinaries(binDirectory: binaries).majorVersion(
                 by: SystemTime().now + .seconds(10))
-            draft = ConfigurationDraft(address: address, version: version, programs: programs)
+            draft = ConfigurationDraft(address: address, version: version, binaries: binaries)
         case .server(let text):
             let login = try await connectionString(text)
             let server = try await ServerFacts.fetch(login, by: SystemTime().now + .seconds(30))
@@ -49,7 +49,7 @@ struct DraftCommand {
     /// Builds the connection string. The password is written to the file, so the user is prompted for it even if the
     /// server does not require it (CFG-310).
     private func connectionString(_ text: String?) async throws -> ConnectionString {
-        var login = try ConnectionString(typed: text ?? "")
+        var login = try ConnectionString(userInput: text ?? "")
         let known = environment["postgresql"]?["authentication"]?["superuser"]
         login["user"] = login["user"] ?? EnvironmentVariables.value("PGUSER") ?? known?["username"]?.string
         login["password"] =

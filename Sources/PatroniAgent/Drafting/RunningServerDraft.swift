@@ -25,8 +25,8 @@ extension ConfigurationDraft {
     mutating func importConfiguration(
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {
-        let facts = server.facts
-        guard let data = facts["data"].map({ FilePath($0) }), let programs = BinDirectoryLocator.directory(ofServerIn: data)
+        let facts = server.instanceDetails
+        guard let data = facts["data"].map({ FilePath($0) }), let binaries = BinDirectoryLocator.directory(ofServerIn: data)
         else {
             throw DraftFailure(
                 "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
@@ -35,7 +35,7 @@ extension ConfigurationDraft {
         let port = facts["port"] ?? "5432"
         let listen = facts["listen"].flatMap { $0.isEmpty ? nil : $0 } ?? address ?? "0.0.0.0"
         var postgres: JSONObject = [
-            "data_dir": .string(data.string), "bin_dir": .string(programs.string),
+            "data_dir": .string(data.string), "bin_dir": .string(binaries.string),
             "listen": .string("\(listen):\(port)"),
             "connect_address": .string("\(address ?? SystemInfo.hostName):\(port)"),
             "authentication": [
@@ -115,7 +115,7 @@ extension ConfigurationDraft {
         _ login: ConnectionString, _ variables: [String: String], _ server: ServerFacts
     ) -> JSONObject {
         var user: JSONObject = [
-            "username": .string(server.facts["login"] ?? "postgres"), "password": .string(login["password"] ?? placeholder),
+            "username": .string(server.instanceDetails["login"] ?? "postgres"), "password": .string(login["password"] ?? placeholder),
         ]
         for option in Schema.connectionOptions where server.version >= minimumVersions[option] ?? 0 {
             // For example, the variable for `channel_binding` is PGCHANNELBINDING.

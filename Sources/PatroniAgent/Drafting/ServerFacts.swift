@@ -13,7 +13,7 @@ struct DraftFailure: Error, Sendable, CustomStringConvertible {
 struct ServerFacts: Sendable {
     /// The version in the format of `server_version_num`.
     var version: Int
-    var facts: SQLRow
+    var instanceDetails: SQLRow
     /// The parameters set in files, on the command line or in the environment, and those that must be equal on all
     /// members.
     var settings: [(name: String, value: String)]
@@ -40,9 +40,9 @@ struct ServerFacts: Sendable {
                 throw .connectionLost("no answer about the server")
             }
             let settings =
-                facts["super"] == "on" ? try await connection.queryConfigured(ExplicitSettings.query, by: deadline) : []
+                facts["super"] == "on" ? try await connection.queryWithConfiguredSettings(ExplicitSettings.query, by: deadline) : []
             server = ServerFacts(
-                version: await connection.serverVersion, facts: facts,
+                version: await connection.serverVersion, instanceDetails: facts,
                 settings: settings.compactMap { row in row["name"].flatMap { name in row["value"].map { (name, $0) } }
                 },
                 replicationRoles: try await connection.query(rolesQuery, by: deadline).compactMap { $0["rolname"] })
@@ -50,8 +50,8 @@ struct ServerFacts: Sendable {
         } catch {
             throw DraftFailure("PostgreSQL can't be asked: \(error); --dsn and PGPASSWORD say how to log in")
         }
-        guard server.facts["super"] == "on" else {
-            let user = server.facts["login"] ?? "this user"
+        guard server.instanceDetails["super"] == "on" else {
+            let user = server.instanceDetails["login"] ?? "this user"
             throw DraftFailure("\(user) is no superuser, and PostgreSQL shows others not everything")
         }
         return server

@@ -24,7 +24,7 @@ extension Preflight {
     }
 
     func binariesFinding(_ version: Int?) -> Finding {
-        let missing = PostgresProgram.allCases.map(programs.path).filter { SystemInfo.findExecutable($0) == nil }
+        let missing = PostgresProgram.allCases.map(binaries.path).filter { SystemInfo.findExecutable($0) == nil }
         let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory.string
         if !missing.isEmpty {
             return Finding(
@@ -33,7 +33,7 @@ extension Preflight {
                     "set postgresql.bin_dir (or PATRONI_POSTGRESQL_BIN_DIR) to the folder with PostgreSQL's programs")
         }
         guard let version else {
-            return Finding("programs", .failure, "\(programs.path(.postgres)) does not tell its version")
+            return Finding("programs", .failure, "\(binaries.path(.postgres)) does not tell its version")
         }
         if let obstacle = OldestVersion.unsupportedReason(version) { return Finding("programs", .failure, obstacle) }
         return .ok("programs", "PostgreSQL \(version) in \(place)")
@@ -91,11 +91,11 @@ extension Preflight {
                 + "fsGroupChangePolicy: OnRootMismatch")
     }
 
-    static func versionFinding(_ data: Int?, _ programs: Int?) -> Finding {
+    static func versionFinding(_ data: Int?, _ binaries: Int?) -> Finding {
         guard let data else { return .ok("data", "none yet: a new cluster, or a copy of the leader") }
-        guard let programs, data != programs else { return .ok("data", "of PostgreSQL \(data)") }
+        guard let binaries, data != binaries else { return .ok("data", "of PostgreSQL \(data)") }
         return Finding(
-            "data", .failure, "of PostgreSQL \(data), but the programs are version \(programs)",
+            "data", .failure, "of PostgreSQL \(data), but the programs are version \(binaries)",
             remedy: "use the programs of \(data), or upgrade the data with pg_upgrade")
     }
 

@@ -29,7 +29,7 @@ extension Preflight {
         do throws(DCSError) {
             let (times, cluster) = try await measureReads(dcs, by: deadline)
             found = cluster
-            findings.append(.ok("store", "\(dcs.kind): \(Self.summary(cluster))"))
+            findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
             findings.append(await systemIdentifierFinding(cluster))
             if ClusterLocation.needsCheck(cluster) { findings += [await clusterLocationFinding()].compactMap(\.self) }
@@ -37,7 +37,7 @@ extension Preflight {
             let text = "\(error)"
             findings.append(
                 Finding(
-                    "store", .failure, text.hasPrefix(dcs.kind) ? text : "\(dcs.kind): \(text)",
+                    "store", .failure, text.hasPrefix(dcs.dcsType) ? text : "\(dcs.dcsType): \(text)",
                     remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
         }
         await dcs.close()

@@ -17,18 +17,18 @@ struct Preflight: Sendable {
 
     var local: AgentConfiguration { configuration.local }
     var postgres: PostgresSettings { local.postgres }
-    var programs: PostgresPrograms {
-        PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames)
+    var binaries: PostgresBinaries {
+        PostgresBinaries(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames)
     }
     var controlDataReader: ControlDataReader {
-        ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
+        ControlDataReader(dataDirectory: postgres.dataDirectory, binaries: binaries, time: time)
     }
 
     func run() async -> PreflightReport {
         async let dcs = dcsFindings()
-        let version = await programs.majorVersion(by: time.now + .seconds(10))
+        let version = await binaries.majorVersion(by: time.now + .seconds(10))
         let search = await Postmaster.find(
-            dataDirectory: postgres.dataDirectory, programs: programs, by: time.now + .seconds(2), time: time)
+            dataDirectory: postgres.dataDirectory, binaries: binaries, by: time.now + .seconds(2), time: time)
         let server: Postmaster? = if case .found(let postmaster) = search { postmaster } else { nil }
         var findings = [configurationFinding, accessFinding, userFinding]
         findings.append(binariesFinding(version))

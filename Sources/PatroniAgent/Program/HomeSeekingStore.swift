@@ -47,10 +47,10 @@ actor ClusterPathGuard: DCSClient {
 
     init(_ inner: any DCSClient, of member: AgentConfiguration, time: any TimeSource, logger: Logger) {
         let places = OtherLocationScanner(member, time: time)
-        let programs = PostgresPrograms(
+        let binaries = PostgresBinaries(
             binDirectory: member.postgres.binDirectory, programNames: member.postgres.binaryNames)
         let reader = ControlDataReader(
-            dataDirectory: member.postgres.dataDirectory, programs: programs, time: time)
+            dataDirectory: member.postgres.dataDirectory, binaries: binaries, time: time)
         self.init(inner, configuredLocation: places.configuredLocation, memberName: member.name, time: time, logger: logger) {
             (await reader.inspect(by: time.now + .seconds(5)), await places.scan())
         }
@@ -62,11 +62,11 @@ actor ClusterPathGuard: DCSClient {
         let cluster = try await inner.readCluster(by: deadline)
         if isLocationVerified || !ClusterLocation.needsCheck(cluster) { return cluster }
         // The cache might lack keys that other members have written.
-        return try await readNewest(by: deadline)
+        return try await readLatestCluster(by: deadline)
     }
 
-    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
-        let cluster = try await inner.readNewest(by: deadline)
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        let cluster = try await inner.readLatestCluster(by: deadline)
         if isLocationVerified { return cluster }
         if ClusterLocation.needsCheck(cluster) { try await verifyLocation(by: deadline) }
         isLocationVerified = true
@@ -74,8 +74,8 @@ actor ClusterPathGuard: DCSClient {
     }
 
     private func verifyLocation(by deadline: Moment) async throws(DCSError) {
-        let answer = currentSearch()
-        guard let (home, text) = await answer.value(by: deadline, time: time) else {
+        let response = currentSearch()
+        guard let (home, text) = await response.value(by: deadline, time: time) else {
             throw DCSError(.unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
         }
         guard let text else { return }
@@ -90,15 +90,15 @@ actor ClusterPathGuard: DCSClient {
     private func currentSearch() -> PendingValue<(home: ClusterLocation, text: String?)> {
         let isFresh = searchedAt.map { time.now - $0 < Self.intervals.asking } ?? false
         if let searchResult, isSearching || isFresh { return searchResult }
-        let answer = PendingValue<(home: ClusterLocation, text: String?)>()
-        (self.searchResult, isSearching) = (answer, true)
+        let response = PendingValue<(home: ClusterLocation, text: String?)>()
+        (self.searchResult, isSearching) = (response, true)
         Task {
             let (directory, places) = await search()
             let home = ClusterLocation.find(directory, places, me: memberName)
             (isSearching, searchedAt) = (false, time.now)
-            answer.resolve((home, home.text(directory, here: configuredLocation)))
+            response.resolve((home, home.text(directory, here: configuredLocation)))
         }
-        return answer
+        return response
     }
 
     private func logResult(_ text: String, _ home: ClusterLocation) {
@@ -109,7 +109,7 @@ actor ClusterPathGuard: DCSClient {
 
     // MARK: Forwarded operations
 
-    nonisolated var kind: String { inner.kind }
+    nonisolated var dcsType: String { inner.dcsType }
     nonisolated var capabilities: DCSCapabilities { inner.capabilities }
     nonisolated var changes: AsyncStream<DCSChange> { inner.changes }
 

@@ -18,14 +18,14 @@ struct PatroniProgram: Sendable {
     private let configuration: LayeredConfiguration
     private let time = SystemTime()
     private let log: Logger
-    private let reports: ServiceStatusReporter?
+    private let serviceReporter: ServiceStatusReporter?
 
     /// Sets up logging first, because a logger created earlier would keep the default format.
     init(_ configuration: LayeredConfiguration) {
         self.configuration = configuration
         LogSystem.bootstrap(configuration.local.log.options)
         log = Logger(label: "patroni")
-        reports = ServiceStatusReporter(ServiceManager(), time: time)
+        serviceReporter = ServiceStatusReporter(ServiceManager(), time: time)
     }
 
     private var local: AgentConfiguration { configuration.local }
@@ -64,7 +64,7 @@ struct PatroniProgram: Sendable {
         let signalHandling = Task { await Self.handleSignals(signals, agent) }
         let certificates = Task { await warnOfCertificates(agent) }
         let access = Task { await warnOfLockout(agent) }
-        let serviceReporting = Task { await reports?.reportPeriodically(for: agent) }
+        let serviceReporting = Task { await serviceReporter?.reportPeriodically(for: agent) }
         defer {
             serviceReporting.cancel()
             signalHandling.cancel()
@@ -80,7 +80,7 @@ struct PatroniProgram: Sendable {
             try await server.apply(local.restAPI)
         } catch { throw StartFailure(error.description) }
         await agent.attach(server)
-        reports?.enter(.running)
+        serviceReporter?.enter(.running)
         let end = await agent.run()
         await guards.finish()
         await server.stop(by: time.now + .seconds(1))
@@ -97,7 +97,7 @@ struct PatroniProgram: Sendable {
             await ports.dcs.close()
             await ports.citus?.groups.close()
         }
-        let isDone = await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.drain() } != nil
+        let isDone = await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.waitForCallbacks() } != nil
         if !isDone { log.warning("a callback still runs: the agent ends without it, and it goes on alone") }
     }
 
@@ -143,9 +143,9 @@ struct PatroniProgram: Sendable {
                 configuration: local, isControl: false, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         var first = StatusSnapshot(
-            name: local.name, scope: local.scope, version: PatroniVersion.text, serverSeen: time.now,
-            settings: configuration.cluster, nextCycle: time.now + configuration.cluster.loopWait)
-        first.program = .current
+            name: local.name, scope: local.scope, patroniVersion: PatroniVersion.text, serverObservedAt: time.now,
+            settings: configuration.cluster, nextCycleDueAt: time.now + configuration.cluster.loopWait)
+        first.programVersion = .current
         let status = StatusHolder(first)
         let members: MemberClient
         do throws(HTTPFailure) {
@@ -163,7 +163,7 @@ struct PatroniProgram: Sendable {
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: SystemHost(
-                reports: reports, clients: .init(dcs: dcs, groups: citus?.groups, members: members)))
+                serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groups, members: members)))
         ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
         ports.citus = citus
         ports.leaseGuard = guards

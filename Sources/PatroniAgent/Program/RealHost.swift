@@ -15,7 +15,7 @@ import SystemPackage
 
 /// The production implementation of `AgentHost`. The simulator has its own.
 struct SystemHost: AgentHost {
-    private(set) var reports: ServiceStatusReporter?
+    private(set) var serviceReporter: ServiceStatusReporter?
     private(set) var clients: AuthenticatedClients?
 
     /// The clients that authenticate to the DCS or to other members.
@@ -25,7 +25,7 @@ struct SystemHost: AgentHost {
         let members: MemberClient
     }
 
-    func enter(_ phase: ServicePhase) { reports?.enter(phase) }
+    func enter(_ phase: ServicePhase) { serviceReporter?.enter(phase) }
 
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
         try await offPool { () throws(ConfigurationError) in try loader.load() }
@@ -43,7 +43,7 @@ struct SystemHost: AgentHost {
         return result ?? "the disk doesn't answer"
     }
 
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String? {
         await write(copy.path, copy.text, by: deadline, time: time)
     }
 

@@ -93,7 +93,7 @@ struct Replay {
             if let step = record.replay() {
                 differences.append((line, "step \(step) of the promotion would be another one now"))
             }
-        case .started, .requested, .ended, .noLeader, .fenced, .suspended, .resumed, .lost: break
+        case .started, .requested, .ended, .noLeader, .fenced, .suspended, .resumed, .transactionsLost: break
         }
     }
 
@@ -143,12 +143,12 @@ struct Replay {
     }
 }
 
-extension Verdict {
+extension RuleVerdict {
     fileprivate func summary(_ me: MemberName) -> String {
         let what =
             switch decision {
-            case .ask(.statusOfPeers): "ask the others"
-            case .ask: "ask for a fact"
+            case .fetch(.statusOfPeers): "ask the others"
+            case .fetch: "ask for a fact"
             case .act(let action, _): action.text
             case .settled(let reason, let again):
                 "settled: \(reason.text(me))" + (again.map { ", again in \($0.preciseDescription)" } ?? "")

@@ -12,10 +12,10 @@ import Synchronization
 final class FlightRecorder: FlightRecording {
     private let file: RotatingLineFile
     /// The tail of the previous run's record, kept until the HA loop requests it.
-    private let previousTail: Mutex<[UInt8]>
+    private let previousRunBytes: Mutex<[UInt8]>
 
     /// How many bytes of the previous run's record are read at startup.
-    private static let previousTailSize = 1 << 20
+    private static let previousRunByteLimit = 1 << 20
 
     /// Reads the file once, which blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
@@ -25,7 +25,7 @@ final class FlightRecorder: FlightRecording {
                 "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"
             )
         }
-        previousTail = Mutex(place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousTailSize) } ?? [])
+        previousRunBytes = Mutex(place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousRunByteLimit) } ?? [])
     }
 
     func write(_ entry: FlightEntry) {
@@ -35,7 +35,7 @@ final class FlightRecorder: FlightRecording {
     func flush(by deadline: Moment) { file.flush(by: deadline) }
 
     func earlierEntries() async -> [FlightEntry] {
-        let left = previousTail.withLock { left in
+        let left = previousRunBytes.withLock { left in
             defer { left = [] }
             return left
         }

@@ -44,13 +44,13 @@ struct ConfigurationCheck: Sendable {
             }
             return names.compactMap { Self.missingBinaryError($0, in: folder) }
         case .compatibleDataDirectory(let directory, let folder, let postgres):
-            let programs = PostgresPrograms(binDirectory: FilePath(folder), programNames: ["postgres": postgres])
-            return Self.failed(await Self.dataDirectoryError(at: FilePath(directory), programs))
+            let binaries = PostgresBinaries(binDirectory: FilePath(folder), programNames: ["postgres": postgres])
+            return Self.failed(await Self.dataDirectoryError(at: FilePath(directory), binaries))
         }
     }
 
-    private static func failed(_ complaint: String?) -> [String] {
-        complaint.map { ["didn't pass validation: \($0)"] } ?? []
+    private static func failed(_ problem: String?) -> [String] {
+        problem.map { ["didn't pass validation: \($0)"] } ?? []
     }
 
     /// The host name must resolve even if ports in use are ignored.
@@ -86,7 +86,7 @@ struct ConfigurationCheck: Sendable {
 
     /// A missing directory is valid. An existing one must be a data directory of the same version as the binaries
     /// (CFG-302).
-    private static func dataDirectoryError(at directory: FilePath, _ programs: PostgresPrograms) async -> String? {
+    private static func dataDirectoryError(at directory: FilePath, _ binaries: PostgresBinaries) async -> String? {
         if directory.isEmpty { return "is an empty string" }
         let files: [String]
         do throws(FileError) {
@@ -102,8 +102,8 @@ struct ConfigurationCheck: Sendable {
         if !files.contains("pg_wal") {
             return "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
         }
-        guard let installed = await programs.majorVersion(by: SystemTime().now + .seconds(10)) else {
-            return "\(programs.path(.postgres)) does not tell its version"
+        guard let installed = await binaries.majorVersion(by: SystemTime().now + .seconds(10)) else {
+            return "\(binaries.path(.postgres)) does not tell its version"
         }
         if installed == version { return nil }
         return "data_dir directory postgresql version (\(version)) doesn't match with 'postgres --version' output"

@@ -30,8 +30,8 @@ enum LocalAgentProbe {
         var tls = client
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
-        let answer = try? await transport.send(HTTPRequest(.get, url), by: SystemTime().now + timeout)
+        let response = try? await transport.send(HTTPRequest(.get, url), by: SystemTime().now + timeout)
         await transport.shutdown()
-        return answer?.json?["patroni"]?.object
+        return response?.json?["patroni"]?.object
     }
 }

@@ -3,7 +3,7 @@
 import PatroniSupport
 
 /// Announces that a worker's primary is about to be demoted, is about to be promoted, or has been promoted.
-package struct CitusNotice: Sendable, Hashable {
+package struct CitusWorkerNotification: Sendable, Hashable {
     package enum Kind: String, Sendable, Hashable {
         /// The coordinator has to pause client statements for this worker.
         case beforeDemote = "before_demote"

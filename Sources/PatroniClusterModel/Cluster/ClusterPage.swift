@@ -19,7 +19,7 @@ package struct ClusterOverview: Sendable, Hashable {
         package var tags: JSONObject
         /// The member's fencing mechanisms, for display only. `GET /cluster` omits them to stay compatible with
         /// Patroni.
-        package var guards: String?
+        package var fencingMechanisms: String?
         /// The replication progress, or nil for the leader.
         package var progress: Progress?
     }
@@ -34,14 +34,14 @@ package struct ClusterOverview: Sendable, Hashable {
 
     /// The replication progress of a replica.
     package struct Progress: Sendable, Hashable {
-        package var received: Position
-        package var replayed: Position
+        package var received: PositionWithLag
+        package var replayed: PositionWithLag
         /// The larger of the received and replayed LSN, as reported by the member.
-        package var current: Position
+        package var current: PositionWithLag
     }
 
     /// An LSN and its lag behind the LSN that the leader last reported.
-    package enum Position: Sendable, Hashable {
+    package enum PositionWithLag: Sendable, Hashable {
         case unknown
         case known(LSN, lag: ByteCount)
 
@@ -104,7 +104,7 @@ extension ClusterOverview.Row {
         pendingRestartReason = member.pendingRestartReason
         scheduledRestart = member.scheduledRestart
         tags = member.tags.values
-        guards = member.guards
+        fencingMechanisms = member.fencingMechanisms
         let leader = cluster.status.position ?? .zero
         progress =
             isLeader
@@ -131,7 +131,7 @@ extension ClusterOverview.Row {
         }
         out["scheduled_restart"] = scheduledRestart.map(JSON.object)
         if !tags.isEmpty { out["tags"] = .object(tags) }
-        if withGuards { out["guards"] = guards.map(JSON.string) }
+        if withGuards { out["guards"] = fencingMechanisms.map(JSON.string) }
         if let progress {
             for (name, distance) in [
                 ("receive_", progress.received), ("replay_", progress.replayed), ("", progress.current),

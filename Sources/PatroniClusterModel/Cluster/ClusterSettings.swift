@@ -37,7 +37,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// Zero disables the delay.
     package var primaryRaceBackoff: Duration = .zero
     /// The replication source of a standby cluster, or nil for a regular cluster.
-    package var standbyCluster: RemoteSource?
+    package var standbyCluster: StandbyClusterSource?
     /// The number of timeline history rows to keep. Zero keeps all rows.
     package var maximumHistoryRows = 0
     /// How long the slots of absent members are retained. The default is 1800 s.

@@ -9,13 +9,13 @@ import PatroniSupport
 /// unknown.
 package struct FailsafeMap: Sendable, Hashable {
     /// The last value that was read from the DCS or successfully written to it.
-    package private(set) var confirmed: [MemberName: String] = [:]
+    package private(set) var confirmedMembers: [MemberName: String] = [:]
     /// The values of writes whose outcome is unknown.
     private var unconfirmedWrites: [[MemberName: String]] = []
     /// When each member's own key was last seen.
     private var lastSeen: [MemberName: Moment] = [:]
 
-    package init(confirmed: [MemberName: String] = [:]) { self.confirmed = confirmed }
+    package init(confirmedMembers: [MemberName: String] = [:]) { self.confirmedMembers = confirmedMembers }
 
     /// Encodes a map as the value of the key.
     package static func json(_ map: [MemberName: String]) -> JSONObject {
@@ -24,14 +24,14 @@ package struct FailsafeMap: Sendable, Hashable {
 
     /// Records the value that was read from the DCS. A missing map is equivalent to an empty one (DCS-201).
     package mutating func recordRead(_ map: [MemberName: String]?) {
-        confirmed = map ?? [:]
-        unconfirmedWrites.removeAll { $0 == confirmed }
+        confirmedMembers = map ?? [:]
+        unconfirmedWrites.removeAll { $0 == confirmedMembers }
     }
 
     package mutating func recordWrite(_ map: [MemberName: String], _ outcome: WriteOutcome) {
         switch outcome {
         case .written:
-            confirmed = map
+            confirmedMembers = map
             unconfirmedWrites = []
         case .unknown: if !unconfirmedWrites.contains(map) { unconfirmedWrites.append(map) }
         case .conflict: break
@@ -41,8 +41,8 @@ package struct FailsafeMap: Sendable, Hashable {
     /// Returns the members that `me` must contact. Returns nil if `me` is not in the confirmed map, in which case it
     /// cannot use failsafe mode.
     package func peers(of me: MemberName) -> [MemberName: String]? {
-        guard confirmed[me] != nil else { return nil }
-        var all = confirmed
+        guard confirmedMembers[me] != nil else { return nil }
+        var all = confirmedMembers
         for map in unconfirmedWrites { all.merge(map) { $1 } }
         all[me] = nil
         return all
@@ -60,7 +60,7 @@ package struct FailsafeMap: Sendable, Hashable {
             map[member.name] = url
             lastSeen[member.name] = now
         }
-        for (name, url) in confirmed where map[name] == nil {
+        for (name, url) in confirmedMembers where map[name] == nil {
             let last = lastSeen[name] ?? now
             lastSeen[name] = last
             if now - last < ttl { map[name] = url } else { lastSeen[name] = nil }

@@ -10,7 +10,7 @@ package enum Heartbeat {
     /// The minimum duration of a promise, measured from the heartbeat's arrival. A ``TakeoverList`` can require more.
     package static let promiseDuration: Duration = .seconds(2)
     /// Writes are suspended this long before the promises expire, to allow for clock drift and signal delivery.
-    package static let margin: Duration = .milliseconds(300)
+    package static let suspensionMargin: Duration = .milliseconds(300)
     /// With asynchronous replication, the fencer terminates a primary this long before the promises expire, unless its
     /// agent has suspended it.
     package static let fencingMargin: Duration = .milliseconds(100)

@@ -26,11 +26,11 @@ extension Member {
         out["timeline"] = timeline.map { .int(Int64($0.rawValue)) }
         out["scheduled_restart"] = scheduledRestart.map(JSON.object)
         if isPaused { out["pause"] = true }
-        out["guards"] = guards.map(JSON.string)
+        out["guards"] = fencingMechanisms.map(JSON.string)
         out["sealing"] = sealing.map { .object($0.json) }
-        out["upgrade_protocol"] = upgradeProtocol.map { .int(Int64($0)) }
+        out["upgrade_protocol"] = upgradeProtocolVersion.map { .int(Int64($0)) }
         out["instance"] = instance?.json
-        out["contender"] = contender?.json
+        out["contender"] = conflictingInstance?.json
         return out
     }
 
@@ -70,11 +70,11 @@ extension Member {
         timeline = object["timeline"]?.int.flatMap(Timeline.init(number:))
         scheduledRestart = object["scheduled_restart"]?.object
         isPaused = object["pause"]?.bool ?? false
-        guards = object["guards"]?.string
+        fencingMechanisms = object["guards"]?.string
         sealing = object["sealing"]?.object.map { SealingStatus($0) }
-        upgradeProtocol = object["upgrade_protocol"]?.int.map { Int($0) }
+        upgradeProtocolVersion = object["upgrade_protocol"]?.int.map { Int($0) }
         instance = object["instance"].flatMap(AgentInstance.init(json:))
-        contender = object["contender"].flatMap(AgentInstance.init(json:))
+        conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
     }
 
     private mutating func readLegacyURL(_ text: String) {

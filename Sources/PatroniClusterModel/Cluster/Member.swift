@@ -32,20 +32,20 @@ package struct Member: Sendable, Hashable, Codable {
     package var isPaused = false
     /// The mechanisms that fence the member's PostgreSQL when its lease expires and the agent cannot act. Patroni does
     /// not have this field.
-    package var guards: String?
+    package var fencingMechanisms: String?
     /// The member's sealed failover status, or nil if it does not support sealed failover.
     package var sealing: SealingStatus?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
     /// Another agent process with the same name, which has found this key.
-    package var contender: AgentInstance?
+    package var conflictingInstance: AgentInstance?
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
-    package var upgradeProtocol: Int?
+    package var upgradeProtocolVersion: Int?
 
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, version, proxyURL, awaitsCheckpoint, tags, pendingRestart
         case pendingRestartReason, position, replayedPosition, receivedPosition, replicationState, timeline
-        case scheduledRestart, isPaused, guards, sealing, instance, contender, upgradeProtocol
+        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealing, instance, conflictingInstance = "contender", upgradeProtocolVersion = "upgradeProtocol"
     }
 
     package init(name: MemberName) { self.name = name }

@@ -8,7 +8,7 @@ import PatroniSupport
 package struct PeerIdentity: Sendable, Hashable {
     /// The header in which a request names its recipient. A response that includes it confirms that the recipient was
     /// checked.
-    package static let header = "patroni-recipient"
+    package static let recipientHeader = "patroni-recipient"
 
     // The scope and name are percent-encoded, as in the header.
     private var scope: String?

@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// The `standby_cluster` section of the dynamic configuration (CFG-219 to CFG-223). At least one of `host`, `port` and
 /// `restore_command` is set (HA-221).
-package struct RemoteSource: Sendable, Hashable, Codable {
+package struct StandbyClusterSource: Sendable, Hashable, Codable {
     /// One host, or several separated by commas.
     package var hosts: String?
     /// One port for all hosts, or as many as there are hosts.

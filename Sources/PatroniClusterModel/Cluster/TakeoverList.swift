@@ -41,7 +41,7 @@ package struct TakeoverList: Sendable, Hashable, Codable {
 
     /// The version as used in heartbeats and seals. Two keys can have equal versions, so the stamp for `successors`
     /// includes the key name.
-    package var stamp: KeyVersion? { key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") } }
+    package var qualifiedVersion: KeyVersion? { key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") } }
 
     package func with(_ version: KeyVersion?) -> TakeoverList {
         var copy = self
@@ -88,7 +88,7 @@ extension ClusterSettings {
     }
 
     /// How long a standby promises not to seal after a heartbeat. The `successors` key stores its own timeout.
-    package var heartbeatPromise: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration }
+    package var heartbeatPromiseDuration: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration }
 }
 
 extension Cluster {

@@ -129,7 +129,7 @@ extension UnconfirmedChange {
     }
 
     /// How much later than the leader the other members roll back a change.
-    package static func replicaDelay(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
+    package static func replicaRollbackDelay(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
 
     /// Decides what a member does about a pending change in `values`. The leader rolls it back at the deadline. The
     /// other members do so later, because the change might prevent any member from becoming leader, and a leader that
@@ -137,7 +137,7 @@ extension UnconfirmedChange {
     /// rolled back twice and a newer one is never overwritten.
     package static func step(_ values: JSONObject, at now: WallTime, isLeader: Bool, loopWait: Duration) -> Step {
         guard let change = UnconfirmedChange(in: values) else { return .nothing }
-        let delay = isLeader ? .zero : Self.replicaDelay(loopWait: loopWait)
+        let delay = isLeader ? .zero : Self.replicaRollbackDelay(loopWait: loopWait)
         let remaining = (change.deadline + delay) - now
         return remaining > .zero ? .wait(remaining) : .undo(change.undo(in: values))
     }

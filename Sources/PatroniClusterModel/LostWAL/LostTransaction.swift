@@ -4,26 +4,26 @@ import PatroniSupport
 
 package struct LostTransaction: Sendable, Hashable {
     /// The transaction ID. Zero for the statements that advance sequences after the last transaction.
-    package var number: UInt32
-    package var at: WallTime
+    package var transactionID: UInt32
+    package var committedAt: WallTime
     package var database = ""
     /// Why the statements must not be executed. Empty if they are exact.
-    package var reasons: [String] = []
+    package var reasonsNotToExecute: [String] = []
     /// Statements that must run first, in the same transaction. They fail if a table definition has changed.
-    package var checks: [String] = []
+    package var schemaChecks: [String] = []
     /// The transaction's SQL, with one statement or comment per element.
     package var statements: [String] = []
 
-    package init(number: UInt32, at: WallTime) { (self.number, self.at) = (number, at) }
+    package init(transactionID: UInt32, committedAt: WallTime) { (self.transactionID, self.committedAt) = (transactionID, committedAt) }
 
-    package var isExact: Bool { reasons.isEmpty }
+    package var isExact: Bool { reasonsNotToExecute.isEmpty }
 
     /// All fields except the statements.
     package var header: JSONObject {
         [
-            "transaction": .int(Int64(number)), "committed": .string(at.iso8601()), "database": .string(database),
-            "exact": .bool(isExact), "reasons": .array(reasons.map(JSON.string)),
-            "checks": .array(checks.map(JSON.string)),
+            "transaction": .int(Int64(transactionID)), "committed": .string(committedAt.iso8601()), "database": .string(database),
+            "exact": .bool(isExact), "reasons": .array(reasonsNotToExecute.map(JSON.string)),
+            "checks": .array(schemaChecks.map(JSON.string)),
         ]
     }
 
@@ -40,38 +40,38 @@ package struct LostTransaction: Sendable, Hashable {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
             let at = json["committed"]?.wallTime
         else { return nil }
-        self.init(number: number, at: at)
+        self.init(transactionID: number, committedAt: at)
         let items = json["statements"]?.array ?? []
         database = (json["database"] ?? items.first?["database"])?.string ?? ""
         statements = items.compactMap { $0["sql"]?.string }
-        reasons = json["reasons"]?.array?.compactMap(\.string) ?? []
-        checks = json["checks"]?.array?.compactMap(\.string) ?? []
-        if json["exact"] != true, reasons.isEmpty {
-            reasons = ["the member runs an earlier version, which does not verify its statements"]
+        reasonsNotToExecute = json["reasons"]?.array?.compactMap(\.string) ?? []
+        schemaChecks = json["checks"]?.array?.compactMap(\.string) ?? []
+        if json["exact"] != true, reasonsNotToExecute.isEmpty {
+            reasonsNotToExecute = ["the member runs an earlier version, which does not verify its statements"]
         }
     }
 }
 
 /// The lost transactions in one diverged WAL tail.
 package struct LostChanges: Sendable, Hashable {
-    package var tail: LostTail
+    package var divergedWAL: DivergedWAL
     package var transactions: [LostTransaction]
     /// Why the transactions are incomplete.
     package var problem: String?
 
-    package init(_ tail: LostTail, _ transactions: [LostTransaction], problem: String?) {
-        (self.tail, self.transactions, self.problem) = (tail, transactions, problem)
+    package init(_ divergedWAL: DivergedWAL, _ transactions: [LostTransaction], problem: String?) {
+        (self.divergedWAL, self.transactions, self.problem) = (divergedWAL, transactions, problem)
     }
 
     package var json: JSONObject {
-        var out = tail.json
+        var out = divergedWAL.json
         out["changes"] = .array(transactions.map { .object($0.json) })
         out["changes_problem"] = problem.map(JSON.string) ?? .null
         return out
     }
 
     package init?(json: JSON) {
-        guard let tail = LostTail(json: json), let changes = json["changes"]?.array else { return nil }
+        guard let tail = DivergedWAL(json: json), let changes = json["changes"]?.array else { return nil }
         self.init(
             tail, changes.compactMap { LostTransaction(json: $0) }, problem: json["changes_problem"]?.string)
     }
@@ -86,7 +86,7 @@ package struct LostChangesCollector {
     private var problems: [String] = []
     private var hasEnded = false
 
-    package init(_ tail: LostTail) { changes = LostChanges(tail, [], problem: nil) }
+    package init(_ tail: DivergedWAL) { changes = LostChanges(tail, [], problem: nil) }
 
     package mutating func add(_ event: LossEvent) {
         switch event {
@@ -97,9 +97,9 @@ package struct LostChangesCollector {
             guard var transaction = current.take() else { return }
             transaction.statements =
                 transaction.isExact
-                ? setup + transaction.checks + transaction.statements
-                : (transaction.reasons + transaction.statements).map { "-- " + $0.escapedForDisplay }
-            transaction.checks = []
+                ? setup + transaction.schemaChecks + transaction.statements
+                : (transaction.reasonsNotToExecute + transaction.statements).map { "-- " + $0.escapedForDisplay }
+            transaction.schemaChecks = []
             changes.transactions.append(transaction)
         case .gap(let reason): problems.append(reason)
         case .progress: break
@@ -108,13 +108,13 @@ package struct LostChangesCollector {
     }
 
     /// The size of the setup statements, which every exact transaction repeats.
-    package var overhead: Int { changes.transactions.count * setup.reduce(0) { $0 + $1.utf8.count } }
+    package var setupOverheadBytes: Int { changes.transactions.count * setup.reduce(0) { $0 + $1.utf8.count } }
 
     /// - Parameter interruption: The problem to report if the events stopped before their end.
     package func finish(interruption: String) -> LostChanges {
         var all = problems + (hasEnded ? [] : [interruption])
         if !changes.transactions.allSatisfy(\.isExact) { all.append("some transactions are shown as comments") }
         let problem = all.isEmpty ? nil : ("INCOMPLETE: " + all.joined(separator: "; ")).escapedForDisplay
-        return LostChanges(changes.tail, changes.transactions, problem: problem)
+        return LostChanges(changes.divergedWAL, changes.transactions, problem: problem)
     }
 }

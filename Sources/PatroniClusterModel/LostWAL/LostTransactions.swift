@@ -4,28 +4,28 @@
 import PatroniSupport
 
 /// The tail of a member's WAL, starting where the leader's history diverged from it.
-package struct LostTail: Sendable, Hashable {
+package struct DivergedWAL: Sendable, Hashable {
     package var member: MemberName
     /// When the WAL was discarded.
-    package var at: WallTime
+    package var discardedAt: WallTime
     package var systemIdentifier: SystemIdentifier?
     /// PostgreSQL's major version.
     package var version: Int?
     /// The member's timelines, newest first.
     package var timelines: [Timeline] = []
     /// The last timeline that the member and the leader have in common.
-    package var timeline: Timeline
+    package var commonTimeline: Timeline
     /// The LSN at which the leader's history diverges from that timeline.
-    package var fork: LSN
+    package var forkLSN: LSN
     /// The end of this member's WAL, or nil if it could not be read.
-    package var end: LSN?
+    package var endLSN: LSN?
     /// The lost transactions, or nil if they are unknown for the reasons in ``problems``.
-    package var loss: Loss?
+    package var loss: LossSummary?
     /// The directory with the preserved WAL, or nil if none was preserved.
     package var directory: String?
     /// The start of the preserved WAL. It precedes the fork far enough to include the transactions that were open
     /// there.
-    package var begin: LSN?
+    package var preservedStartLSN: LSN?
     /// Messages about WAL that could not be read or preserved.
     package var problems: [String] = []
     /// Whether the table names could be looked up in the system catalog.
@@ -38,34 +38,34 @@ package struct LostTail: Sendable, Hashable {
     /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
     package var isClone = false
 
-    package init(member: MemberName, at: WallTime, timeline: Timeline, fork: LSN) {
-        (self.member, self.at, self.timeline, self.fork) = (member, at, timeline, fork)
+    package init(member: MemberName, discardedAt: WallTime, commonTimeline: Timeline, forkLSN: LSN) {
+        (self.member, self.discardedAt, self.commonTimeline, self.forkLSN) = (member, discardedAt, commonTimeline, forkLSN)
     }
 
     /// Identifies the tail among those of its member.
-    package var id: String { "\(timeline.rawValue)-\(fork.rawValue)-\(at.microseconds)" }
+    package var id: String { "\(commonTimeline.rawValue)-\(forkLSN.rawValue)-\(discardedAt.microseconds)" }
 
     /// Whether both records describe the same WAL tail.
-    package func isSame(as other: LostTail) -> Bool {
-        (systemIdentifier, timeline, fork) == (other.systemIdentifier, other.timeline, other.fork)
+    package func isSame(as other: DivergedWAL) -> Bool {
+        (systemIdentifier, commonTimeline, forkLSN) == (other.systemIdentifier, other.commonTimeline, other.forkLSN)
     }
 }
 
 /// A summary of lost transactions.
-package struct Loss: Sendable, Hashable {
-    package var transactions = 0
+package struct LossSummary: Sendable, Hashable {
+    package var transactionCount = 0
     /// The number of transactions that changed only definitions, privileges or statistics.
-    package var catalogueChanges = 0
+    package var catalogChangeCount = 0
     /// The number of transactions that were prepared but neither committed nor rolled back.
-    package var prepared = 0
+    package var preparedTransactionCount = 0
     package var firstCommit: WallTime?
     package var lastCommit: WallTime?
     package var tables: [LostRows] = []
 
     package init() {}
 
-    package var isEmpty: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
-    package var rows: Int { tables.reduce(0) { $0 + $1.inserted + $1.updated + $1.deleted } }
+    package var isEmpty: Bool { transactionCount == 0 && catalogChangeCount == 0 && preparedTransactionCount == 0 }
+    package var rowCount: Int { tables.reduce(0) { $0 + $1.inserted + $1.updated + $1.deleted } }
 }
 
 /// The lost changes of one table.
@@ -95,18 +95,18 @@ package struct LostRows: Sendable, Hashable {
 
 // MARK: JSON
 
-extension LostTail {
+extension DivergedWAL {
     package var json: JSONObject {
         var out: JSONObject = [
-            "member": .string(member.text), "at": .string(at.iso8601()), "timeline": .int(Int64(timeline.rawValue)),
-            "fork": .string("\(fork)"), "end": end.map { .string("\($0)") } ?? .null,
+            "member": .string(member.text), "at": .string(discardedAt.iso8601()), "timeline": .int(Int64(commonTimeline.rawValue)),
+            "fork": .string("\(forkLSN)"), "end": endLSN.map { .string("\($0)") } ?? .null,
         ]
         out["system_identifier"] = systemIdentifier.map { .string($0.text) } ?? .null
         out["version"] = version.map { .int(Int64($0)) } ?? .null
         out["timelines"] = .array(timelines.map { .int(Int64($0.rawValue)) })
         out["lost"] = loss.map { .object($0.json) } ?? .null
         out["wal"] = directory.map(JSON.string) ?? .null
-        out["wal_begin"] = begin.map { .string("\($0)") } ?? .null
+        out["wal_begin"] = preservedStartLSN.map { .string("\($0)") } ?? .null
         out["named"] = .bool(hasTableNames)
         out["read_to_end"] = isReadToEnd.map(JSON.bool)
         out["clone"] = .bool(isClone)
@@ -120,26 +120,26 @@ extension LostTail {
             let timeline = json["timeline"]?.int.flatMap(Timeline.init(number:)),
             let fork = json["fork"]?.string.flatMap({ LSN($0) })
         else { return nil }
-        self.init(member: MemberName(member), at: at, timeline: timeline, fork: fork)
+        self.init(member: MemberName(member), discardedAt: at, commonTimeline: timeline, forkLSN: fork)
         systemIdentifier = json["system_identifier"]?.string.flatMap { SystemIdentifier($0) }
         version = json["version"]?.int.map { Int($0) }
         timelines = json["timelines"]?.array?.compactMap { $0.int.flatMap(Timeline.init(number:)) } ?? []
-        end = json["end"]?.string.flatMap { LSN($0) }
-        loss = Loss(json: json["lost"])
+        endLSN = json["end"]?.string.flatMap { LSN($0) }
+        loss = LossSummary(json: json["lost"])
         directory = json["wal"]?.string
         hasTableNames = json["named"] != false
         isReadToEnd = json["read_to_end"].map { $0 == true }
         isClone = json["clone"] == true
-        begin = json["wal_begin"]?.string.flatMap { LSN($0) }
+        preservedStartLSN = json["wal_begin"]?.string.flatMap { LSN($0) }
         problems = json["problems"]?.array?.compactMap(\.string) ?? []
     }
 }
 
-extension Loss {
+extension LossSummary {
     package var json: JSONObject {
         [
-            "transactions": .int(Int64(transactions)), "rows": .int(Int64(rows)),
-            "catalogue_changes": .int(Int64(catalogueChanges)), "prepared": .int(Int64(prepared)),
+            "transactions": .int(Int64(transactionCount)), "rows": .int(Int64(rowCount)),
+            "catalogue_changes": .int(Int64(catalogChangeCount)), "prepared": .int(Int64(preparedTransactionCount)),
             "first_commit": firstCommit.map { .string($0.iso8601()) } ?? .null,
             "last_commit": lastCommit.map { .string($0.iso8601()) } ?? .null,
             "tables": .array(tables.map { .object($0.json) }),
@@ -148,9 +148,9 @@ extension Loss {
 
     init?(json: JSON?) {
         guard let json, let transactions = json["transactions"]?.int else { return nil }
-        self.transactions = Int(transactions)
-        catalogueChanges = Int(json["catalogue_changes"]?.int ?? 0)
-        prepared = Int(json["prepared"]?.int ?? 0)
+        self.transactionCount = Int(transactions)
+        catalogChangeCount = Int(json["catalogue_changes"]?.int ?? 0)
+        preparedTransactionCount = Int(json["prepared"]?.int ?? 0)
         firstCommit = json["first_commit"]?.wallTime
         lastCommit = json["last_commit"]?.wallTime
         tables = json["tables"]?.array?.compactMap { LostRows(json: $0) } ?? []
@@ -179,7 +179,7 @@ extension LostRows {
 
 // MARK: Text
 
-extension LostTail {
+extension DivergedWAL {
     /// A one-sentence summary without a full stop.
     package var summary: String {
         guard let loss else {
@@ -190,7 +190,7 @@ extension LostTail {
     }
 }
 
-extension LostTail {
+extension DivergedWAL {
     /// One line for each table and each problem.
     package var lines: [String] { (loss?.tables.map { "\($0)" } ?? []) + problems }
 }
@@ -204,15 +204,15 @@ extension LostRows: CustomStringConvertible {
     }
 }
 
-extension Loss {
+extension LossSummary {
     /// A summary such as `3 transactions with 5 rows`.
     package var summary: String {
         var parts: [String] = []
-        if transactions > 0 {
-            parts.append("\(Self.count(transactions, "transaction")) with \(Self.count(rows, "row"))")
+        if transactionCount > 0 {
+            parts.append("\(Self.count(transactionCount, "transaction")) with \(Self.count(rowCount, "row"))")
         }
-        if catalogueChanges > 0 { parts.append(Self.count(catalogueChanges, "change") + " of the catalogue") }
-        if prepared > 0 { parts.append(Self.count(prepared, "prepared transaction")) }
+        if catalogChangeCount > 0 { parts.append(Self.count(catalogChangeCount, "change") + " of the catalogue") }
+        if preparedTransactionCount > 0 { parts.append(Self.count(preparedTransactionCount, "prepared transaction")) }
         return parts.joined(separator: ", ")
     }
 

@@ -44,5 +44,5 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
 
 extension ServerStatus {
     /// Why the running server cannot be queried. It is nil if the server can be queried or is not known to be running.
-    package var refusal: LoginRefusal? { running?.refusal }
+    package var refusal: LoginRefusal? { running?.loginRefusal }
 }

@@ -28,20 +28,20 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var hasWatchdogFailed: Bool
     package var dcsLastSeen: Int64
     /// Whether the member is streaming WAL, so that its LSN can still change.
-    package var isReceiving: Bool
+    package var isReceivingWAL: Bool
     /// The system identifier, or nil if the member did not report it.
     package var systemIdentifier: SystemIdentifier?
     /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
     package var failsafeLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceiving, systemIdentifier
+        case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving", systemIdentifier
         case failsafeLeader
     }
 
     package init(
         isInRecovery: Bool, position: LSN?, timeline: Timeline?, tags: Tags = Tags(), hasWatchdogFailed: Bool = false,
-        dcsLastSeen: Int64 = 0, isReceiving: Bool = false
+        dcsLastSeen: Int64 = 0, isReceivingWAL: Bool = false
     ) {
         self.isInRecovery = isInRecovery
         self.position = position
@@ -49,7 +49,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         self.tags = tags
         self.hasWatchdogFailed = hasWatchdogFailed
         self.dcsLastSeen = dcsLastSeen
-        self.isReceiving = isReceiving
+        self.isReceivingWAL = isReceivingWAL
     }
 
     /// Parses another member's status page. Older versions use the name `wal` for `xlog` (API-190, API-204).
@@ -69,6 +69,6 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
         failsafeLeader = page["failsafe_leader"]?.string.map { MemberName($0) }
-        isReceiving = page["replication_state"]?.string == "streaming"
+        isReceivingWAL = page["replication_state"]?.string == "streaming"
     }
 }

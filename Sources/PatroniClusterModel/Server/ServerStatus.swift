@@ -107,9 +107,9 @@ package struct RunningServer: Sendable, Hashable, Codable {
     package var version: Int
     package var postmasterStart: WallTime?
     /// Set if PostgreSQL rejects the agent's connection. The other values then come from other sources.
-    package var refusal: LoginRefusal?
+    package var loginRefusal: LoginRefusal?
 
-    private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, refusal }
+    private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, loginRefusal = "refusal" }
 
     package init(recovery: Recovery, timeline: Timeline?, version: Int, postmasterStart: WallTime? = nil) {
         self.recovery = recovery

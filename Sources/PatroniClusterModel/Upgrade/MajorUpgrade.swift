@@ -28,7 +28,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 
     /// The new major version.
-    package var version: Int
+    package var targetVersion: Int
     /// The directory of the new binaries as specified by an operator, or nil if each member locates them itself.
     package var binDirectory: String?
     package var step = Step.prepare
@@ -48,7 +48,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var advice: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case version, binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
+        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
     }
 
     /// The protocol version that agents publish in their member keys. Version 1 agents publish none, convert without a
@@ -58,9 +58,9 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// The upgrade fails after this many interruptions, because another attempt is unlikely to succeed.
     package static let maximumAttempts = 5
 
-    package init(_ request: UpgradeRequest) { (version, binDirectory) = (request.version, request.binDirectory) }
+    package init(_ request: UpgradeRequest) { (targetVersion, binDirectory) = (request.version, request.binDirectory) }
 
-    package var request: UpgradeRequest { UpgradeRequest(version: version, binDirectory: binDirectory) }
+    package var request: UpgradeRequest { UpgradeRequest(version: targetVersion, binDirectory: binDirectory) }
 
     // MARK: Progress
 
@@ -73,10 +73,10 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 
     /// Whether the upgrade is in progress and a primary still has to convert the old database.
-    package var needsConversion: Bool { isInProgress && !isOpen }
+    package var needsConversion: Bool { isInProgress && !isCommitted }
 
     /// Whether the new database has replaced the old one, which is irreversible.
-    package var isOpen: Bool { [.open, .analyze, .done].contains(step) }
+    package var isCommitted: Bool { [.open, .analyze, .done].contains(step) }
 
     /// Whether clients are unable to write in this step.
     package var blocksWrites: Bool { [.stop, .convert, .open].contains(step) }
@@ -152,7 +152,7 @@ extension MajorUpgrade {
     /// Returns a member's task. `own` is the system identifier of its database, and `isLeader` is true if it is a
     /// primary with the leader lock.
     package func task(own: SystemIdentifier?, isLeader: Bool) -> Task {
-        if isOpen, let own, own == oldIdentifier { return .reinitialize }
+        if isCommitted, let own, own == oldIdentifier { return .reinitialize }
         guard isLeader else { return .nothing }
         if needsConversion { return .convert }
         return step == .open || step == .analyze ? own == newIdentifier ? .analyze : .nothing : .nothing
@@ -168,7 +168,7 @@ extension MajorUpgrade {
 
     /// Decides what to do with the database `converted` that exists next to the old one.
     package static func leftoverAction(for converted: SystemIdentifier, by plan: MajorUpgrade?) -> LeftoverAction {
-        plan?.isOpen == true && plan?.newIdentifier == converted ? .open : .remove
+        plan?.isCommitted == true && plan?.newIdentifier == converted ? .open : .remove
     }
 }
 
@@ -178,7 +178,7 @@ extension MajorUpgrade {
         guard let json = try? JSON.parse(text), let version = json["version"]?.int, (1...999).contains(version),
             let step = json["step"]?.string.flatMap(Step.init)
         else { return nil }
-        self.version = Int(version)
+        self.targetVersion = Int(version)
         self.step = step
         binDirectory = json["bin_dir"]?.string
         leader = json["leader"]?.string.map { MemberName($0) }
@@ -192,7 +192,7 @@ extension MajorUpgrade {
 
     package var json: JSONObject {
         var out: JSONObject = [
-            "version": .int(Int64(version)), "step": .string(step.rawValue), "attempts": .int(Int64(attempts)),
+            "version": .int(Int64(targetVersion)), "step": .string(step.rawValue), "attempts": .int(Int64(attempts)),
         ]
         let texts = [
             ("bin_dir", binDirectory), ("leader", leader?.text), ("old_identifier", oldIdentifier?.text),
@@ -208,7 +208,7 @@ extension MajorUpgrade {
 extension Cluster {
     /// Why the agents of this cluster cannot upgrade it safely, or nil if they can.
     package var outdatedAgentsObstacle: String? {
-        let names = members.filter { ($0.upgradeProtocol ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
+        let names = members.filter { ($0.upgradeProtocolVersion ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }
         return
             "the agent on \(names.joinedAsList("and")) is too old for a safe upgrade. Install this release there and restart it"
@@ -216,8 +216,8 @@ extension Cluster {
 
     /// The system identifier of the cluster's database. Once an upgrade has opened the new database, its identifier
     /// applies even before `initialize` is updated.
-    package var identifier: SystemIdentifier? {
-        if let upgrade, upgrade.isOpen, upgrade.oldIdentifier == initialize.identifier { return upgrade.newIdentifier }
+    package var systemIdentifier: SystemIdentifier? {
+        if let upgrade, upgrade.isCommitted, upgrade.oldIdentifier == initialize.identifier { return upgrade.newIdentifier }
         return initialize.identifier
     }
 }

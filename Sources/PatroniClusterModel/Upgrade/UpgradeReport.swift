@@ -58,7 +58,7 @@ package struct UpgradeReport: Sendable, Hashable {
     package var estimatedDowntime: Duration?
 
     /// The `application_name` of each client that streams from this member.
-    package var receivers: [String] = []
+    package var replicationClientNames: [String] = []
     /// Whether a replica has room to keep the old cluster while it clones the new one. It is nil on the primary.
     package var hasSpaceForBothClusters: Bool?
 
@@ -82,7 +82,7 @@ package struct UpgradeReport: Sendable, Hashable {
         oldVersion = json["old_version"]?.int.map { Int($0) }
         binDirectory = json["bin_dir"]?.string
         estimatedDowntime = json["pause"]?.int.map { .seconds($0) }
-        receivers = json["receivers"]?.array?.compactMap(\.string) ?? []
+        replicationClientNames = json["receivers"]?.array?.compactMap(\.string) ?? []
         hasSpaceForBothClusters = json["space_for_both"]?.bool
     }
 
@@ -91,7 +91,7 @@ package struct UpgradeReport: Sendable, Hashable {
             "findings": .array(
                 findings.map { .object(["weight": .string($0.severity.rawValue), "text": .string($0.text)]) }),
             "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(binDirectory),
-            "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(receivers.map { .string($0) }),
+            "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(replicationClientNames.map { .string($0) }),
             "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
         ]
     }

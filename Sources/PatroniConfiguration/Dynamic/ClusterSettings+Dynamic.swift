@@ -110,6 +110,6 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.removeDataDirectoryOnRewindFailure = reader.flag("postgresql.remove_data_directory_on_rewind_failure")
         settings.removeDataDirectoryOnDivergedTimelines = reader.flag(
             "postgresql.remove_data_directory_on_diverged_timelines")
-        settings.standbyCluster = RemoteSource(reader.table("standby_cluster"))
+        settings.standbyCluster = StandbyClusterSource(reader.table("standby_cluster"))
     }
 }

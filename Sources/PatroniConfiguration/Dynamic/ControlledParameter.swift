@@ -57,7 +57,7 @@ package struct ControlledParameter: Sendable {
     }
 
     /// Returns the value to use, or nil if `value` is not allowed.
-    private func accepted(_ value: JSON) -> JSON? {
+    private func validatedValue(_ value: JSON) -> JSON? {
         switch rule {
         case .agentOnly: return nil
         case .oneOf(let words):
@@ -81,7 +81,7 @@ package struct ControlledParameter: Sendable {
         var warnings: [String] = []
         for (name, value) in parameters.pairs {
             guard let parameter = find(name), !value.isNull else { continue }
-            if let accepted = parameter.accepted(value) {
+            if let accepted = parameter.validatedValue(value) {
                 values[parameter.name] = accepted
             } else {
                 warnings.append(

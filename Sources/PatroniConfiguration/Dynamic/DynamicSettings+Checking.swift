@@ -22,8 +22,8 @@ extension DynamicSettings {
             ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values) + slotWarnings(values)
             + unitWarnings(values)
         return found
-            + Validation.issues(inDynamic: values).filter { complaint in
-                let name = complaint.path.split(separator: ".").last ?? ""
+            + Validation.issues(inDynamic: values).filter { problem in
+                let name = problem.path.split(separator: ".").last ?? ""
                 return !found.contains { $0.contains(name) }
             }.map(\.description)
     }

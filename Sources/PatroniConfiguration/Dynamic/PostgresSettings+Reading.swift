@@ -36,7 +36,7 @@ extension PostgresSettings {
         citus = CitusSettings(SettingsReader(local))
         readBehaviour(reader)
         readParameters(local: localSection, dynamic: dynamicSection)
-        let known = Set(Schema.postgres.compactMap { $0.keys.dropFirst().first }).subtracting(["basebackup"])
+        let known = Set(Schema.postgres.compactMap { $0.pathComponents.dropFirst().first }).subtracting(["basebackup"])
         for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { methods[name] = value }
         lostWAL.directory = reader.nonEmpty("postgresql.lost_wal.directory").map(normalized)
     }
@@ -85,7 +85,7 @@ extension PostgresSettings {
         guard let section = dynamic["postgresql"]?.object else { return JSONObject() }
         var result = JSONObject()
         for (key, value) in section.pairs where !Schema.localOnlyPostgres.contains(key) {
-            let settings = Schema.postgres.filter { $0.keys.dropFirst().first == key }
+            let settings = Schema.postgres.filter { $0.pathComponents.dropFirst().first == key }
             let tree: JSONObject = ["postgresql": [key: value]]
             if Schema.problems(in: tree, settings: settings).isEmpty { result[key] = value }
         }

@@ -14,21 +14,21 @@ extension SettingExplanation {
         /// Set if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var dynamicConfigurationRejection: String?
         /// The value that applies instead of the configured one. `corrections` has the reasons.
-        private(set) var corrected: JSON?
+        private(set) var correctedValue: JSON?
         private(set) var corrections: [String] = []
 
         init(_ setting: Setting, _ sources: SettingSources) {
             let name = setting.path
             let local = Schema.localByPath[name]
-            if let value = sources.file.value(name), let complaint = local?.validationError(for: value) {
+            if let value = sources.file.value(name), let problem = local?.validationError(for: value) {
                 fileRejection =
-                    "The file is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(complaint). The member"
+                    "The file is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(problem). The member"
                     + " keeps what it read before."
             }
             let shared = Schema.dynamicByPath[name].flatMap { [$0].withoutRanges.first } ?? local
-            if let value = sources.dynamic.value(name), let complaint = shared?.validationError(for: value) {
+            if let value = sources.dynamic.value(name), let problem = shared?.validationError(for: value) {
                 dynamicValueRejection =
-                    "The cluster's value is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(complaint)."
+                    "The cluster's value is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(problem)."
             }
             if let stored = sources.stored, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
                 dynamicConfigurationRejection = "The store's new settings are refused, and the former ones stay in force: \(why)."
@@ -48,7 +48,7 @@ extension SettingExplanation {
             let written = values.value(name) ?? Schema.dynamicByPath[name]?.defaultValue
             let seconds = inForce.wholeSeconds
             if written.flatMap({ SettingNumber.integer($0, unit: "s") }) == seconds { return }
-            corrected = .int(seconds)
+            correctedValue = .int(seconds)
             corrections = dynamic.warnings.filter { $0.contains(name) }
         }
     }
@@ -63,8 +63,8 @@ extension SettingExplanation {
 
         /// Evaluates the dynamic value of a parameter that must be equal on all members.
         init(controlled parameter: String, _ value: JSON?) {
-            let complaint = value.flatMap { ControlledParameter.read([parameter: $0]).warnings.first }
-            self = complaint.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
+            let problem = value.flatMap { ControlledParameter.read([parameter: $0]).warnings.first }
+            self = problem.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
         }
 
         /// Evaluates any other parameter. `written` is its value in the agent's postgresql.conf. If other files also
@@ -76,7 +76,7 @@ extension SettingExplanation {
             guard let written else {
                 if !hasOthers {
                     self = .refused(
-                        "postgresql.conf has no \(Redaction.text(text)): this server would refuse it, or has no use for it now."
+                        "postgresql.conf has no \(Redaction.redactText(text)): this server would refuse it, or has no use for it now."
                             + " The agent's log tells which.")
                 }
                 return
@@ -85,7 +85,7 @@ extension SettingExplanation {
             let isSame = text == written || truth != nil && truth == Tags.parseBoolean(.string(written))
             if !isSame {
                 self = .refused(
-                    "The agent writes \(Redaction.text(written)) instead of \(Redaction.text(text)); its log tells why."
+                    "The agent writes \(Redaction.redactText(written)) instead of \(Redaction.redactText(text)); its log tells why."
                 )
             }
         }
@@ -93,15 +93,15 @@ extension SettingExplanation {
 
     /// Explains a parameter that is unknown to PostgreSQL. Fails if it might be known or if no source sets it.
     init?(unknown parameter: String, _ sources: SettingSources) {
-        let (own, shared) = (Self.written(parameter, in: sources.file), Self.written(parameter, in: sources.dynamic))
+        let (own, shared) = (Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic))
         guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }
         name = parameter
         let places: [(String, JSON?)] = [(Self.fileOrigin, own), (Self.dynamicOrigin, shared)]
         layers = places.compactMap { origin, value in
-            value.map { Layer(origin: origin, value: Redaction.text(Self.displayValue($0, parameter)), weight: .ignored) }
+            value.map { Layer(origin: origin, value: Redaction.redactText(Self.displayValue($0, parameter)), precedence: .ignored) }
         }
         let meant = KnownNames.nearest(to: parameter.lowercased(), among: Schema.parameterNames)
-        change =
+        changeRequirement =
             "PostgreSQL has no such parameter, so the agent leaves it out" + (meant.map { "; is \($0) meant?" } ?? ".")
     }
 }

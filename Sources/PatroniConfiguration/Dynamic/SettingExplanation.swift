@@ -38,7 +38,7 @@ package struct SettingExplanation: Sendable, Hashable {
 
         package var origin: String
         package var value: String
-        package var weight: Precedence
+        package var precedence: Precedence
     }
 
     package var name: String
@@ -47,7 +47,7 @@ package struct SettingExplanation: Sendable, Hashable {
     /// The sources in descending order of precedence.
     package var layers: [Layer]
     /// A sentence that states what a change requires, such as a reload or a restart.
-    package var change: String
+    package var changeRequirement: String
     package var notes: [String] = []
 
     /// Returns the name of the PostgreSQL parameter, or nil if `name` is a Patroni setting.
@@ -80,10 +80,10 @@ package struct SettingExplanation: Sendable, Hashable {
 
     package var json: JSONObject {
         [
-            "name": .string(name), "value": JSON(value), "change": .string(change),
+            "name": .string(name), "value": JSON(value), "change": .string(changeRequirement),
             "layers": .array(
                 layers.map {
-                    ["from": .string($0.origin), "value": .string($0.value), "weight": .string($0.weight.rawValue)]
+                    ["from": .string($0.origin), "value": .string($0.value), "weight": .string($0.precedence.rawValue)]
                 }
             ),
             "notes": .array(notes.map(JSON.string)),
@@ -94,13 +94,13 @@ package struct SettingExplanation: Sendable, Hashable {
         guard let name = json["name"]?.string, let layers = json["layers"]?.array else { return nil }
         self.name = name
         value = json["value"]?.string
-        change = json["change"]?.string ?? ""
+        changeRequirement = json["change"]?.string ?? ""
         notes = (json["notes"]?.array ?? []).compactMap(\.string)
         self.layers = layers.compactMap { layer in
             guard let origin = layer["from"]?.string, let value = layer["value"]?.string,
                 let weight = layer["weight"]?.string.flatMap(Layer.Precedence.init)
             else { return nil }
-            return Layer(origin: origin, value: value, weight: weight)
+            return Layer(origin: origin, value: value, precedence: weight)
         }
     }
 }
@@ -122,24 +122,24 @@ extension SettingExplanation {
         let isLocal = Schema.localByPath[name] != nil
         // The dynamic configuration can contain PostgreSQL settings for all members.
         let mayBeShared =
-            isShared || setting.keys[0] == "postgresql" && !Schema.localOnlyPostgres.contains(setting.keys[1])
+            isShared || setting.pathComponents[0] == "postgresql" && !Schema.localOnlyPostgres.contains(setting.pathComponents[1])
         let faults = ValueProblems(setting, sources)
         var candidates: [(String, JSON?, Bool)] = []
-        let variables = setting.environment.map { "PATRONI_\($0)" }.first ?? Self.environmentOrigin
+        let variables = setting.environmentVariables.map { "PATRONI_\($0)" }.first ?? Self.environmentOrigin
         candidates.append((variables, sources.environment.value(name), isLocal))
         candidates.append((Self.fileOrigin, sources.file.value(name), isLocal && faults.fileRejection == nil))
         if faults.fileRejection != nil { candidates.append((Self.previousFileOrigin, sources.appliedLocal?.value(name), isLocal)) }
         if mayBeShared {
             if faults.dynamicConfigurationRejection != nil { candidates.append((Self.rejectedDynamicOrigin, sources.stored?.value(name), false)) }
-            candidates.append((Self.agentOrigin, faults.corrected, true))
+            candidates.append((Self.agentOrigin, faults.correctedValue, true))
         }
         candidates.append((Self.dynamicOrigin, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejection == nil))
         candidates.append((Self.defaultOrigin, setting.defaultValue, true))
         self.name = name
         layers = Self.ranked(
             candidates.map { origin, value, canApply in (origin, value.map { Self.displayValue($0, name) }, canApply) })
-        value = layers.first { $0.weight == .counts }?.value
-        change = Self.changeDescription(for: setting.effect, isShared: isShared && !isLocal)
+        value = layers.first { $0.precedence == .counts }?.value
+        changeRequirement = Self.changeDescription(for: setting.effect, isShared: isShared && !isLocal)
         notes = (isLocal ? [faults.fileRejection] : []).compactMap(\.self)
         if mayBeShared { notes += [faults.dynamicConfigurationRejection, faults.dynamicValueRejection].compactMap(\.self) + faults.corrections }
     }
@@ -150,27 +150,27 @@ extension SettingExplanation {
         return candidates.compactMap { origin, value, canApply in
             guard let value else { return nil }
             defer { isDecided = isDecided || canApply }
-            return Layer(origin: origin, value: value, weight: !canApply ? .ignored : isDecided ? .shadowed : .counts)
+            return Layer(origin: origin, value: value, precedence: !canApply ? .ignored : isDecided ? .shadowed : .counts)
         }
     }
 
-    private static func changeDescription(for effect: Setting.Effect, isShared: Bool) -> String {
+    private static func changeDescription(for effect: Setting.ChangeEffect, isShared: Bool) -> String {
         switch effect {
         case .nextCycle: "A change (patronictl edit-config) counts within loop_wait, without a reload or a restart."
         case .reload:
             isShared
                 ? "A change (patronictl edit-config) counts within loop_wait: the agents reload by themselves."
                 : "A change needs a reload (patronictl reload)."
-        case .restart: "A change needs a restart of the agent."
+        case .agentRestart: "A change needs a restart of the agent."
         case .bootstrap: "It counts only while a new cluster is made."
-        case .pendingRestart: "A change needs a restart of PostgreSQL (patronictl restart)."
+        case .postgresRestart: "A change needs a restart of PostgreSQL (patronictl restart)."
         }
     }
 
     /// Formats a value for display and hides secrets.
     static func displayValue(_ value: JSON, _ name: String) -> String {
         if name.hasSuffix("password") || name.hasSuffix("token") || name.contains("authentication") { return "***" }
-        return Redaction.text(value.string ?? value.text())
+        return Redaction.redactText(value.string ?? value.text())
     }
 }
 
@@ -179,7 +179,7 @@ extension SettingExplanation {
 extension SettingExplanation {
     private init?(parameter: String, _ sources: SettingSources) {
         let running = sources.running
-        let (own, shared) = (Self.written(parameter, in: sources.file), Self.written(parameter, in: sources.dynamic))
+        let (own, shared) = (Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic))
         if own == nil, shared == nil, running == nil { return nil }
         if running?.isKnown == false { return nil }
         let isControlled = ControlledParameter.isControlled(parameter)
@@ -192,7 +192,7 @@ extension SettingExplanation {
         }
         // The agent derives these from postgresql.listen and scope.
         let isDerivedByAgent = ["listen_addresses", "port", "cluster_name"].contains(parameter.lowercased())
-        let isRead = sources.appliedLocal.map { Self.written(parameter, in: $0) == own } ?? true
+        let isRead = sources.appliedLocal.map { Self.configuredValue(parameter, in: $0) == own } ?? true
         let outcome: ParameterOutcome
         if isControlled {
             outcome = isDerivedByAgent ? .applied : ParameterOutcome(controlled: parameter, shared)
@@ -218,13 +218,13 @@ extension SettingExplanation {
         layers.append(("PostgreSQL's default", running?.defaultValue, true))
         name = running?.name ?? parameter
         self.layers = Self.ranked(
-            layers.map { origin, value, canApply in (origin, value.map(Redaction.text), canApply) })
-        value = running.map { Redaction.text($0.value) } ?? self.layers.first { $0.weight == .counts }?.value
-        change = Self.changeDescription(forContext: running?.context)
+            layers.map { origin, value, canApply in (origin, value.map(Redaction.redactText), canApply) })
+        value = running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .counts }?.value
+        changeRequirement = Self.changeDescription(forContext: running?.context)
         notes = [outcome.reason].compactMap(\.self) + Self.notes(isControlled && !isDerivedByAgent, running)
     }
 
-    static func written(_ parameter: String, in tree: JSONObject) -> JSON? {
+    static func configuredValue(_ parameter: String, in tree: JSONObject) -> JSON? {
         let all = tree.value("postgresql.parameters")?.object ?? [:]
         return all.pairs.first { $0.key.lowercased() == parameter.lowercased() }?.value
     }
@@ -246,7 +246,7 @@ extension SettingExplanation {
         }
         if let running {
             if running.isPendingRestart { notes.append("Another value waits for a restart of PostgreSQL.") }
-            notes += running.overrides.map { "Other for \(Redaction.text($0))" }
+            notes += running.overrides.map { "Other for \(Redaction.redactText($0))" }
         }
         return notes
     }

@@ -22,7 +22,7 @@ extension AgentConfiguration {
             scope: scope, name: MemberName(name), restAPI: RestAPISettings(reader, listen: listen),
             postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: place), dcs: dcs)
         namespace = reader.namespace
-        otherStores = DCSSettings.unused(in: tree)
+        unusedDCSSettings = DCSSettings.unused(in: tree)
         control = ControlSettings(reader, isInsecure: true)
         bootstrap = tree["bootstrap"].map { BootstrapSettings(reader, $0.object ?? JSONObject()) }
         if citus != nil { bootstrap = BootstrapSettings(ofGroup: bootstrap) }
@@ -38,7 +38,7 @@ extension AgentConfiguration {
     private static func check(_ tree: JSONObject) throws(ConfigurationError) {
         var problems: [String] = []
         for setting in Schema.local where setting.isRequired {
-            if case .missing = tree.lookUp(setting.keys) {
+            if case .missing = tree.lookUp(setting.pathComponents) {
                 problems.append("\(setting.path) is not defined: \(setting.help)")
             }
         }
@@ -147,7 +147,7 @@ extension BootstrapSettings {
         initdb = reader.options("bootstrap.initdb")
         hba = reader.lines("bootstrap.pg_hba") ?? []
         postBootstrap = reader.nonEmpty("bootstrap.post_bootstrap") ?? reader.nonEmpty("bootstrap.post_init")
-        let known = Set(Schema.bootstrap.compactMap { $0.keys.last })
+        let known = Set(Schema.bootstrap.compactMap { $0.pathComponents.last })
         for (name, value) in section.pairs where !known.contains(name) && value.object != nil { methods[name] = value }
         method = reader.nonEmpty("bootstrap.method") ?? method
     }

@@ -19,7 +19,7 @@ package struct LayeredConfiguration: Sendable {
     /// The dynamic configuration as text. It is cached because every HA cycle needs it.
     private var dynamicText: String
     package private(set) var effective: EffectiveConfiguration
-    private let place: PathContext
+    private let pathContext: PathContext
     /// The contents of the copy in the data directory, as last read or written.
     private var savedCopyText: String?
     /// When writing the copy last failed. Nil after a successful write.
@@ -27,30 +27,30 @@ package struct LayeredConfiguration: Sendable {
 
     /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
     /// (CFG-285, CFG-286).
-    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at place: PathContext)
+    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathContext)
         throws(ConfigurationError)
     {
-        try self.init(loader: loader, loaded: loaded, at: place, findCopy: Self.copy(in:))
+        try self.init(loader: loader, loaded: loaded, at: pathContext, findCopy: Self.copy(in:))
     }
 
     /// Uses `findCopy` to read the copy in the data directory. `alone` is the effective configuration without dynamic
     /// settings, if it is already known.
     package init(
-        loader: ConfigurationLoader, loaded: LocalConfiguration, at place: PathContext,
+        loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathContext,
         alone: EffectiveConfiguration? = nil,
         findCopy: (FilePath) -> JSONObject?
     ) throws(ConfigurationError) {
         self.loader = loader
-        self.place = place
+        self.pathContext = pathContext
         localTree = loaded.values
         loadingWarnings = loaded.warnings
         let first =
-            if let alone { alone } else { try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: place) }
+            if let alone { alone } else { try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: pathContext) }
         let copy = findCopy(first.agent.postgres.dataDirectory)
         savedCopyText = copy?.text()
         dynamic = copy ?? first.agent.bootstrap?.dcs ?? [:]
         dynamicText = dynamic.text()
-        effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: place)
+        effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
     }
 
     package var local: AgentConfiguration { effective.agent }
@@ -80,7 +80,7 @@ package struct LayeredConfiguration: Sendable {
     /// stays in effect.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
         if loaded.values.text() == localTree.text() { return false }
-        effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: place)
+        effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
         localTree = loaded.values
         loadingWarnings = loaded.warnings
         return true
@@ -97,25 +97,25 @@ package struct LayeredConfiguration: Sendable {
     package mutating func adopt(_ values: JSONObject) throws(ConfigurationError) -> Bool {
         let text = values.text()
         if text == dynamicText { return false }
-        effective = try EffectiveConfiguration(local: localTree, dynamic: values, at: place)
+        effective = try EffectiveConfiguration(local: localTree, dynamic: values, at: pathContext)
         dynamic = values
         dynamicText = text
         return true
     }
 
-    package struct Copy: Sendable, Equatable {
+    package struct DynamicConfigurationCopy: Sendable, Equatable {
         package var path: FilePath
         package var text: String
     }
 
     /// The copy to write to the data directory, or nil if it is up to date. The leader restores the dynamic
     /// configuration from it if the DCS has lost it (CFG-287, CFG-288).
-    package var unsavedCopy: Copy? {
+    package var unsavedCopy: DynamicConfigurationCopy? {
         if dynamicText == savedCopyText { return nil }
-        return Copy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
+        return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
     }
 
-    package mutating func recordSavedCopy(_ copy: Copy) { (savedCopyText, copyFailedAt) = (copy.text, nil) }
+    package mutating func recordSavedCopy(_ copy: DynamicConfigurationCopy) { (savedCopyText, copyFailedAt) = (copy.text, nil) }
     /// A write that timed out might still complete, so the content of the file is unknown.
     package mutating func recordCopyFailure(at now: Moment) { (savedCopyText, copyFailedAt) = (nil, now) }
     /// Marks the copy as missing after the data directory was re-created.

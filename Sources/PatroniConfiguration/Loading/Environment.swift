@@ -26,7 +26,7 @@ struct EnvironmentReader {
     /// The DCS sections whose username and password are read last (CFG-513).
     private static let sectionsWithCredentials = ["etcd", "etcd3"]
     private static let credentialPaths = Set(sectionsWithCredentials.flatMap { ["\($0).username", "\($0).password"] })
-    private static let schemaVariables = Set(Schema.local.flatMap(\.environment))
+    private static let schemaVariables = Set(Schema.local.flatMap(\.environmentVariables))
 
     /// Returns whether Patroni reads this variable and removes it from the environment. Other names with the same
     /// prefix belong to scripts (CFG-032).
@@ -46,14 +46,14 @@ struct EnvironmentReader {
             let variable = String(name.dropFirst(Self.prefix.count))
             if let meant = KnownNames.nearest(to: variable, among: Self.schemaVariables, maximumDistance: variable.count < 8 ? 1 : 2) {
                 warnings.append("\(name): there is no such variable, it is ignored; is \(Self.prefix)\(meant) meant?")
-            } else if let path = Self.withoutVariable[variable] {
+            } else if let path = Self.settingsWithoutVariable[variable] {
                 warnings.append("\(name): there is no such variable, it is ignored; write \(path)")
             }
         }
     }
 
     /// Settings that have no environment variable, keyed by the variable name that a user would expect.
-    private static let withoutVariable: [String: String] = {
+    private static let settingsWithoutVariable: [String: String] = {
         func name(_ setting: Setting) -> String { setting.path.replacing(".", with: "_").uppercased() }
         let shared = Schema.dynamic.map {
             (name($0), "\($0.path) into the cluster's settings (patronictl edit-config)")
@@ -69,7 +69,7 @@ struct EnvironmentReader {
             case .text, .choice, .address, .addresses, .flag: true
             case .integer, .list, .lines, .table, .tables, .options, .textOrList, .anything: false
             }
-        }.flatMap(\.environment))
+        }.flatMap(\.environmentVariables))
 
     /// Warns about quotes, comments and Windows line endings in values. `docker run --env-file` and scripts take the
     /// lines of a file literally. The values are not corrected, as in Patroni.
@@ -105,14 +105,14 @@ struct EnvironmentReader {
 
     private mutating func readSchema() {
         for setting in Schema.local where !Self.credentialPaths.contains(setting.path) {
-            guard let name = setting.environment.first(where: { variable($0) != nil }), let text = variable(name)
+            guard let name = setting.environmentVariables.first(where: { variable($0) != nil }), let text = variable(name)
             else { continue }
             let complaints = warnings.count
             if let value = convert(text, for: setting, variable: name) {
-                set(setting.keys, value)
+                set(setting.pathComponents, value)
             } else if warnings.count > complaints, setting.path.hasPrefix("restapi.allowlist") {
                 // Ignoring an invalid allowlist would admit every client, so its text is kept as the value.
-                set(setting.keys, .string(text))
+                set(setting.pathComponents, .string(text))
             }
         }
     }

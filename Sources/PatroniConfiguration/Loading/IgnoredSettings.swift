@@ -19,7 +19,7 @@ package enum IgnoredSettings {
                     "\(unknownName.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
             }
             // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
-            let top = unknownName.path.contains(".") ? [] : Schema.dynamic.compactMap(\.keys.first)
+            let top = unknownName.path.contains(".") ? [] : Schema.dynamic.compactMap(\.pathComponents.first)
             return unknownSettingWarning(unknownName, or: KnownNames.nearest(to: unknownName.path, among: top))
         }
         let unknown = unknownNames + parameterWarnings(in: tree)

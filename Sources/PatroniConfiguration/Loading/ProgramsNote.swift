@@ -10,12 +10,12 @@ import SystemPackage
 /// changes `bin_dir` in that file.
 package struct BinDirectoryOverride: Sendable, Hashable {
     /// The `bin_dir` in the configuration.
-    package var configured: FilePath
+    package var configuredDirectory: FilePath
     /// The directory that is used instead.
     package var directory: FilePath
 
-    package init(configured: FilePath, directory: FilePath) {
-        self.configured = configured
+    package init(configuredDirectory: FilePath, directory: FilePath) {
+        self.configuredDirectory = configuredDirectory
         self.directory = directory
     }
 
@@ -26,7 +26,7 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         guard let bytes = try? FileReading.bytes(path(dataDirectory), limit: 1 << 16),
             let note = try? YAML.parse(bytes, source: path(dataDirectory).string), let directory = note["bin_dir"]?.string
         else { return nil }
-        return BinDirectoryOverride(configured: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
+        return BinDirectoryOverride(configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
     }
 
     /// Records that the binaries in the first directory replace those in `current`. This call blocks.
@@ -35,16 +35,16 @@ package struct BinDirectoryOverride: Sendable, Hashable {
     {
         // After a second upgrade, the configuration might still point to the binaries from before the first one.
         let last = read(dataDirectory)
-        let configured = last?.directory == current ? last?.configured ?? current : current
+        let configured = last?.directory == current ? last?.configuredDirectory ?? current : current
         try AtomicFile.write(
-            path(dataDirectory), BinDirectoryOverride(configured: configured, directory: directory).text, mode: 0o644)
+            path(dataDirectory), BinDirectoryOverride(configuredDirectory: configured, directory: directory).text, mode: 0o644)
     }
 
     var text: String {
         """
         # PostgreSQL was upgraded. While the configuration names the first folder as bin_dir, the second one counts.
         # When the new one stands there, this file may be deleted.
-        instead_of: \(JSON.string(configured.string).text())
+        instead_of: \(JSON.string(configuredDirectory.string).text())
         bin_dir: \(JSON.string(directory.string).text())
 
         """
@@ -58,7 +58,7 @@ extension LocalConfiguration {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
             let note = BinDirectoryOverride.read(data),
-            normalized(note.configured.string) == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
+            normalized(note.configuredDirectory.string) == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
         else { return }
         values.set(.string(note.directory.string), at: ["postgresql", "bin_dir"])
         if !warns { return }

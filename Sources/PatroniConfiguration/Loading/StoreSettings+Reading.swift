@@ -26,7 +26,7 @@ extension DCSSettings {
         try Self.rejectAmbiguousDCS(tree, kind)
         let problems = Schema.problems(
             in: tree,
-            settings: (Schema.stores + Schema.kubernetes).filter { $0.path.hasPrefix(kind + ".") || $0.path == kind })
+            settings: (Schema.dcsSettings + Schema.kubernetes).filter { $0.path.hasPrefix(kind + ".") || $0.path == kind })
         if !problems.isEmpty { throw ConfigurationError(problems) }
         guard tree[kind]?.object != nil else {
             throw ConfigurationError("\(kind): expected names with values")
@@ -83,11 +83,11 @@ extension Etcd3Settings {
         self.init(endpoints: [])
         usesTLS = reader.text("\(section).protocol")?.lowercased() == "https"
         credentials = reader.credentials(section)
-        usesFixedList = reader.flag("\(section).use_proxies")
+        usesOnlyConfiguredEndpoints = reader.flag("\(section).use_proxies")
         let password = reader.nonEmpty("\(section).password")
         if let text = reader.nonEmpty("\(section).proxy") {
             try read(url: text, setting: "\(section).proxy", password: password, defaultPort: defaultPort)
-            usesFixedList = true
+            usesOnlyConfiguredEndpoints = true
         } else if let text = reader.nonEmpty("\(section).url") {
             try read(url: text, setting: "\(section).url", password: password, defaultPort: defaultPort)
         } else {

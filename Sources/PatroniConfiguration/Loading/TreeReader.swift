@@ -18,7 +18,7 @@ struct SettingsReader {
     /// Returns the configured value, or the default.
     func value(_ path: String) -> JSON? {
         guard let setting = settings[path] else { preconditionFailure("\(path) is not declared in the schema") }
-        if case .found(let value) = tree.lookUp(setting.keys) { return value }
+        if case .found(let value) = tree.lookUp(setting.pathComponents) { return value }
         return setting.defaultValue
     }
 

@@ -15,9 +15,9 @@ package enum EditorSchema {
     /// configuration.
     package static var text: String {
         var root = Section()
-        for setting in Schema.local { root.add(setting.keys[...], property(setting), isDeclared: true) }
+        for setting in Schema.local { root.add(setting.pathComponents[...], property(setting), isDeclared: true) }
         for setting in Schema.dynamic {
-            root.add(["bootstrap", "dcs"] + setting.keys, property(setting), isDeclared: true)
+            root.add(["bootstrap", "dcs"] + setting.pathComponents, property(setting), isDeclared: true)
         }
         for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(keys(path), [:], isDeclared: true) }
         for path in Schema.unsupportedPaths + Array(Schema.legacyDynamicNames.values).sorted() {
@@ -81,7 +81,7 @@ package enum EditorSchema {
     private static func property(_ setting: Setting) -> JSONObject {
         var property = self.property(setting.kind, isText: setting.location != .local)
         property["description"] = .string(
-            setting.help + (setting.environment.first.map { " Variable: PATRONI_\($0)." } ?? ""))
+            setting.help + (setting.environmentVariables.first.map { " Variable: PATRONI_\($0)." } ?? ""))
         property["default"] = setting.defaultValue
         return property
     }

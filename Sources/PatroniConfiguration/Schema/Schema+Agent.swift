@@ -6,23 +6,23 @@ extension Schema {
     static let logLevels = ["DEBUG", "INFO", "WARN", "WARNING", "ERROR", "FATAL", "CRITICAL"]
 
     static let agent: [Setting] = [
-        Setting("scope", .text, required: true, .restart, env: "SCOPE", help: "The cluster's name."),
+        Setting("scope", .text, required: true, .agentRestart, env: "SCOPE", help: "The cluster's name."),
         Setting(
-            "name", .text, required: true, .restart, env: "NAME", help: "This member's name, unique in the cluster."),
+            "name", .text, required: true, .agentRestart, env: "NAME", help: "This member's name, unique in the cluster."),
         Setting(
-            "namespace", .text, default: "service", .restart, env: "NAMESPACE",
+            "namespace", .text, default: "service", .agentRestart, env: "NAMESPACE",
             help: "The first part of the path in the store."),
         Setting(
-            "thread_pool_size", .anything, .restart, env: "THREAD_POOL_SIZE",
+            "thread_pool_size", .anything, .agentRestart, env: "THREAD_POOL_SIZE",
             help: "Accepted for compatibility: there is no such pool here."),
         Setting(
-            "thread_stack_size", .anything, .restart, env: "THREAD_STACK_SIZE",
+            "thread_stack_size", .anything, .agentRestart, env: "THREAD_STACK_SIZE",
             help: "Accepted for compatibility: there is no such pool here."),
         Setting(
-            "citus.group", .integer(0...Int64(Int32.max)), .restart, env: "CITUS_GROUP",
+            "citus.group", .integer(0...Int64(Int32.max)), .agentRestart, env: "CITUS_GROUP",
             help: "Which part of a Citus cluster this member belongs to: 0 is the coordinator, all others are workers."),
         Setting(
-            "citus.database", .text, .restart, env: "CITUS_DATABASE", help: "The database that Citus is in."),
+            "citus.database", .text, .agentRestart, env: "CITUS_DATABASE", help: "The database that Citus is in."),
         Setting(
             "tags", .table,
             help:
@@ -64,7 +64,7 @@ extension Schema {
             help: "Leave out a heartbeat line that says the same as the last one."),
 
         Setting(
-            "fencer.mode", .choice(["automatic", "required", "off"]), default: "automatic", .restart,
+            "fencer.mode", .choice(["automatic", "required", "off"]), default: "automatic", .agentRestart,
             env: "FENCER_MODE",
             help:
                 "A small process ends PostgreSQL with the lease when this program can't; required: without it this member does not lead."
@@ -93,13 +93,13 @@ extension Schema {
             "notifications.command", .text, env: "NOTIFICATIONS_COMMAND",
             help: "A program that is told the same: event, member, cluster, sentence."),
         Setting(
-            "flight_record.enabled", .flag, default: true, .restart, env: "FLIGHT_RECORD_ENABLED",
+            "flight_record.enabled", .flag, default: true, .agentRestart, env: "FLIGHT_RECORD_ENABLED",
             help: "Write down every decision that changed something, for patroni replay and patronictl why."),
         Setting(
-            "flight_record.path", .text, .restart, env: "FLIGHT_RECORD_PATH",
+            "flight_record.path", .text, .agentRestart, env: "FLIGHT_RECORD_PATH",
             help: "The file; default: patroni.flight.jsonl in log.dir, else data_dir with .flight.jsonl behind it."),
         Setting(
-            "flight_record.size", .integer(65_536...Int64.max, unit: "B"), default: 10_000_000, .restart,
+            "flight_record.size", .integer(65_536...Int64.max, unit: "B"), default: 10_000_000, .agentRestart,
             env: "FLIGHT_RECORD_SIZE",
             help: "How large the file gets before it becomes the one older file that is kept."
         ),
@@ -135,10 +135,10 @@ extension Schema {
             "restapi.https_extra_headers", .table, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
             help: "Headers of every answer over TLS; they win over http_extra_headers."),
         Setting(
-            "restapi.request_queue_size", .integer(0...Int64.max), .restart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
+            "restapi.request_queue_size", .integer(0...Int64.max), .agentRestart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
             help: "How many connections may wait to be accepted; default: as many as the system allows."),
         Setting(
-            "restapi.thread_pool_size", .anything, .restart,
+            "restapi.thread_pool_size", .anything, .agentRestart,
             help: "Accepted for compatibility: there is no such pool here."),
         Setting(
             "restapi.server_tokens", .choice(["Minimal", "ProductOnly", "Original"]), default: "original",

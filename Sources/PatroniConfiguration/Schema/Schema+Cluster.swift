@@ -3,16 +3,16 @@
 import PatroniSupport
 
 extension Schema {
-    static let stores: [Setting] =
+    static let dcsSettings: [Setting] =
         [
             Setting(
-                "embedded.path", .text, .restart, env: "EMBEDDED_PATH",
+                "embedded.path", .text, .agentRestart, env: "EMBEDDED_PATH",
                 help: "The store's file, shared by the members on this machine."),
-            Setting("consul.host", .address(defaultPort: 8500), .restart, env: "CONSUL_HOST", help: "Consul's agent."),
-            Setting("consul.port", .integer(1...65535), default: 8500, .restart, env: "CONSUL_PORT", help: "Its port."),
-            Setting("consul.url", .text, .restart, env: "CONSUL_URL", help: "Consul's agent as a URL."),
+            Setting("consul.host", .address(defaultPort: 8500), .agentRestart, env: "CONSUL_HOST", help: "Consul's agent."),
+            Setting("consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT", help: "Its port."),
+            Setting("consul.url", .text, .agentRestart, env: "CONSUL_URL", help: "Consul's agent as a URL."),
             Setting(
-                "consul.scheme", .choice(["http", "https"]), default: "http", .restart, env: "CONSUL_SCHEME",
+                "consul.scheme", .choice(["http", "https"]), default: "http", .agentRestart, env: "CONSUL_SCHEME",
                 help: "http or https."),
             Setting("consul.token", .text, env: "CONSUL_TOKEN", help: "What Consul's ACLs know us by."),
             Setting(
@@ -27,7 +27,7 @@ extension Schema {
                 env: "CONSUL_CONSISTENCY",
                 help: "How ordinary reads are answered; what decides the leadership is always read consistently."),
             Setting(
-                "consul.checks", .list, .restart, env: "CONSUL_CHECKS",
+                "consul.checks", .list, .agentRestart, env: "CONSUL_CHECKS",
                 help: "Consul's health checks that end a member's session, and a leader's lock with it."),
             Setting(
                 "consul.register_service", .flag, default: false, env: "CONSUL_REGISTER_SERVICE",
@@ -41,14 +41,14 @@ extension Schema {
                 help: "The name in the REST API's certificate."),
         ] + etcd("etcd", "ETCD") + etcd("etcd3", "ETCD3") + [
             Setting(
-                "zookeeper.hosts", .list, .restart, env: "ZOOKEEPER_HOSTS",
+                "zookeeper.hosts", .list, .agentRestart, env: "ZOOKEEPER_HOSTS",
                 help: "ZooKeeper's servers; behind the last one the path below which everything is."),
-            Setting("exhibitor.hosts", .list, .restart, env: "EXHIBITOR_HOSTS", help: "Where Exhibitor runs."),
+            Setting("exhibitor.hosts", .list, .agentRestart, env: "EXHIBITOR_HOSTS", help: "Where Exhibitor runs."),
             Setting(
-                "exhibitor.port", .integer(1...65535), .restart, env: "EXHIBITOR_PORT",
+                "exhibitor.port", .integer(1...65535), .agentRestart, env: "EXHIBITOR_PORT",
                 help: "The port of its REST API."),
             Setting(
-                "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .restart,
+                "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .agentRestart,
                 help: "How often it is asked for ZooKeeper's servers."),
         ] + zookeeper("zookeeper", "ZOOKEEPER") + zookeeper("exhibitor", "EXHIBITOR")
 
@@ -56,26 +56,26 @@ extension Schema {
     private static func zookeeper(_ section: String, _ variables: String) -> [Setting] {
         [
             Setting(
-                "\(section).use_ssl", .flag, default: false, .restart, env: "\(variables)_USE_SSL",
+                "\(section).use_ssl", .flag, default: false, .agentRestart, env: "\(variables)_USE_SSL",
                 help: "Whether ZooKeeper is spoken to through TLS."),
             Setting(
-                "\(section).verify", .flag, default: true, .restart, env: "\(variables)_VERIFY",
+                "\(section).verify", .flag, default: true, .agentRestart, env: "\(variables)_VERIFY",
                 help: "Whether it matters who signed the servers' certificates."),
             Setting(
-                "\(section).cacert", .text, .restart, env: "\(variables)_CACERT", help: "Who may sign them (PEM)."),
+                "\(section).cacert", .text, .agentRestart, env: "\(variables)_CACERT", help: "Who may sign them (PEM)."),
             Setting(
-                "\(section).cert", .text, .restart, env: "\(variables)_CERT",
+                "\(section).cert", .text, .agentRestart, env: "\(variables)_CERT",
                 help: "Our certificate as a client (PEM)."),
-            Setting("\(section).key", .text, .restart, env: "\(variables)_KEY", help: "Its key (PEM)."),
+            Setting("\(section).key", .text, .agentRestart, env: "\(variables)_KEY", help: "Its key (PEM)."),
             Setting(
-                "\(section).key_password", .text, .restart, env: "\(variables)_KEY_PASSWORD",
+                "\(section).key_password", .text, .agentRestart, env: "\(variables)_KEY_PASSWORD",
                 help: "The password of that key."),
             Setting(
-                "\(section).set_acls", .table, .restart, env: "\(variables)_SET_ACLS",
+                "\(section).set_acls", .table, .agentRestart, env: "\(variables)_SET_ACLS",
                 help: "Certificate's owner: list of CREATE, READ, WRITE, DELETE, ADMIN, ALL; none: everyone may do all."
             ),
             Setting(
-                "\(section).auth_data", .table, .restart, env: "\(variables)_AUTH_DATA",
+                "\(section).auth_data", .table, .agentRestart, env: "\(variables)_AUTH_DATA",
                 help: "How we log in: a scheme, and its secret (digest: user:password)."),
         ]
     }
@@ -84,26 +84,26 @@ extension Schema {
     private static func etcd(_ section: String, _ variables: String) -> [Setting] {
         [
             Setting(
-                "\(section).host", .address(defaultPort: 2379), .restart, env: "\(variables)_HOST",
+                "\(section).host", .address(defaultPort: 2379), .agentRestart, env: "\(variables)_HOST",
                 help: "One etcd server."),
             Setting(
-                "\(section).port", .integer(1...65535), default: 2379, .restart, env: "\(variables)_PORT",
+                "\(section).port", .integer(1...65535), default: 2379, .agentRestart, env: "\(variables)_PORT",
                 help: "Its port."),
-            Setting("\(section).hosts", .list, .restart, env: "\(variables)_HOSTS", help: "Several etcd servers."),
-            Setting("\(section).url", .text, .restart, env: "\(variables)_URL", help: "One etcd server as a URL."),
+            Setting("\(section).hosts", .list, .agentRestart, env: "\(variables)_HOSTS", help: "Several etcd servers."),
+            Setting("\(section).url", .text, .agentRestart, env: "\(variables)_URL", help: "One etcd server as a URL."),
             Setting(
-                "\(section).proxy", .text, .restart, env: "\(variables)_PROXY", help: "A proxy before etcd, as a URL."),
+                "\(section).proxy", .text, .agentRestart, env: "\(variables)_PROXY", help: "A proxy before etcd, as a URL."),
             Setting(
-                "\(section).use_proxies", .flag, default: false, .restart, env: "\(variables)_USE_PROXIES",
+                "\(section).use_proxies", .flag, default: false, .agentRestart, env: "\(variables)_USE_PROXIES",
                 help: "Keep to the servers given; don't ask etcd for its members."),
             Setting(
-                "\(section).srv", .text, .restart, env: "\(variables)_SRV",
+                "\(section).srv", .text, .agentRestart, env: "\(variables)_SRV",
                 help: "Domain whose SRV records name the servers; they count before host, hosts and url."),
             Setting(
-                "\(section).srv_suffix", .text, .restart, env: "\(variables)_SRV_SUFFIX",
+                "\(section).srv_suffix", .text, .agentRestart, env: "\(variables)_SRV_SUFFIX",
                 help: "Tells clusters of one domain apart: the records are _etcd-client-SUFFIX._tcp."),
             Setting(
-                "\(section).protocol", .choice(["http", "https"]), default: "http", .restart,
+                "\(section).protocol", .choice(["http", "https"]), default: "http", .agentRestart,
                 env: "\(variables)_PROTOCOL",
                 help: "http or https."),
             Setting("\(section).username", .text, env: "\(variables)_USERNAME", help: "etcd's user."),

@@ -22,7 +22,7 @@ extension Schema {
 
     private static let postgresAddresses: [Setting] = [
         Setting(
-            "postgresql.listen", .addresses(defaultPort: 5432), required: true, .pendingRestart,
+            "postgresql.listen", .addresses(defaultPort: 5432), required: true, .postgresRestart,
             env: "POSTGRESQL_LISTEN", help: "Where PostgreSQL listens: address[,address…]:port."),
         Setting(
             "postgresql.connect_address", .address(defaultPort: 5432), env: "POSTGRESQL_CONNECT_ADDRESS",
@@ -31,21 +31,21 @@ extension Schema {
             "postgresql.proxy_address", .address(defaultPort: 5432), env: "POSTGRESQL_PROXY_ADDRESS",
             help: "Where clients reach this member's connection pooler."),
         Setting(
-            "postgresql.data_dir", .text, required: true, .restart, env: "POSTGRESQL_DATA_DIR",
+            "postgresql.data_dir", .text, required: true, .agentRestart, env: "POSTGRESQL_DATA_DIR",
             help: "The data directory."),
         Setting(
-            "postgresql.config_dir", .text, .restart, env: "POSTGRESQL_CONFIG_DIR",
+            "postgresql.config_dir", .text, .agentRestart, env: "POSTGRESQL_CONFIG_DIR",
             help: "Where PostgreSQL's configuration files are; default: the data directory."),
         Setting(
-            "postgresql.config_base_name", .text, default: "postgresql", .restart,
+            "postgresql.config_base_name", .text, default: "postgresql", .agentRestart,
             help: "Name of the configuration file without .conf."),
         Setting(
-            "postgresql.bin_dir", .text, default: "", .restart, env: "POSTGRESQL_BIN_DIR",
+            "postgresql.bin_dir", .text, default: "", .agentRestart, env: "POSTGRESQL_BIN_DIR",
             help: "Where PostgreSQL's programs are; default: in PATH."),
         Setting(
-            "postgresql.pgpass", .text, default: "~/pgpass", .restart, env: "POSTGRESQL_PGPASS",
+            "postgresql.pgpass", .text, default: "~/pgpass", .agentRestart, env: "POSTGRESQL_PGPASS",
             help: "The password file we write."),
-        Setting("postgresql.database", .text, default: "postgres", .restart, help: "The database we connect to."),
+        Setting("postgresql.database", .text, default: "postgres", .agentRestart, help: "The database we connect to."),
     ]
 
     private static let postgresUsers: [Setting] =

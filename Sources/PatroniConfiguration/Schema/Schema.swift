@@ -5,7 +5,7 @@ import PatroniSupport
 /// The declarations of all settings.
 package enum Schema {
     /// The settings of the local configuration file and the environment.
-    package static let local: [Setting] = agent + restAPI + control + postgres + bootstrap + stores + kubernetes
+    package static let local: [Setting] = agent + restAPI + control + postgres + bootstrap + dcsSettings + kubernetes
     /// The settings of the dynamic configuration.
     package static let dynamic: [Setting] = cluster + dynamicPostgres
 
@@ -28,12 +28,12 @@ package enum Schema {
         var problems: [String] = []
         var brokenSections: Set<String> = []
         for setting in settings {
-            switch tree.lookUp(setting.keys) {
+            switch tree.lookUp(setting.pathComponents) {
             case .missing: break
             case .found(let value):
-                if let complaint = setting.validationError(for: value) {
+                if let problem = setting.validationError(for: value) {
                     problems.append(
-                        "\(prefix)\(setting.path): \(value.displayText(at: setting.path)) is not allowed, \(complaint)")
+                        "\(prefix)\(setting.path): \(value.displayText(at: setting.path)) is not allowed, \(problem)")
                 }
             case .notAMapping(let section, let value):
                 if brokenSections.insert(section).inserted {
@@ -79,7 +79,7 @@ extension JSON {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
         let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
-        return isSecret ? "the value" : Redaction.text(pythonRepresentation).shortened
+        return isSecret ? "the value" : Redaction.redactText(pythonRepresentation).shortened
     }
 }
 

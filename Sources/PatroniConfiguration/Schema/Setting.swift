@@ -44,16 +44,16 @@ package struct Setting: Sendable {
     }
 
     /// When a change takes effect.
-    package enum Effect: Sendable, Hashable {
+    package enum ChangeEffect: Sendable, Hashable {
         case reload
         /// At the next restart of the agent.
-        case restart
+        case agentRestart
         /// Only when a new cluster is created.
         case bootstrap
         /// In the next HA cycle.
         case nextCycle
         /// After a restart of PostgreSQL.
-        case pendingRestart
+        case postgresRestart
     }
 
     /// The dotted path from the root of the file, or from the root of the dynamic configuration for a dynamic setting.
@@ -63,44 +63,44 @@ package struct Setting: Sendable {
     /// The default as it would be written in the file, or nil if there is none.
     package let defaultValue: JSON?
     package let location: Location
-    package let effect: Effect
+    package let effect: ChangeEffect
     /// The environment variable names without `PATRONI_`. The first one that is set is used. The later ones are legacy
     /// names.
-    package let environment: [String]
+    package let environmentVariables: [String]
     /// One line for documentation and messages.
     package let help: String
 
     init(
         _ path: String, _ kind: Kind, required: Bool = false, default defaultValue: JSON? = nil, in location: Location = .local,
-        _ effect: Effect = .reload, env environment: String..., help: String
+        _ effect: ChangeEffect = .reload, env environmentVariables: String..., help: String
     ) {
         self.path = path
-        keys = path.split(separator: ".").map(String.init)
+        pathComponents = path.split(separator: ".").map(String.init)
         self.kind = kind
         self.isRequired = required
         self.defaultValue = defaultValue
         self.location = location
         self.effect = effect
-        self.environment = environment
+        self.environmentVariables = environmentVariables
         self.help = help
     }
 
     private init(_ other: Setting, kind: Kind) {
         path = other.path
-        keys = other.keys
+        pathComponents = other.pathComponents
         self.kind = kind
         isRequired = other.isRequired
         defaultValue = other.defaultValue
         location = other.location
         effect = other.effect
-        environment = other.environment
+        environmentVariables = other.environmentVariables
         help = other.help
     }
 
     func with(kind: Kind) -> Setting { Setting(self, kind: kind) }
 
     /// The components of `path`.
-    package let keys: [String]
+    package let pathComponents: [String]
 }
 
 extension Setting {

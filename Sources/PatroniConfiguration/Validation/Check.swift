@@ -77,11 +77,11 @@ enum ValueCheck: Sendable {
         case .either(let first, let second):
             let (one, other) = (first.evaluate(value), second.evaluate(value))
             return one.isEmpty || other.isEmpty ? [] : one + other
-        case .rule(let complaint):
-            return complaint(value).map { [([], value, .invalid(Self.failed($0)))] } ?? []
-        case .hostCheck(let question):
+        case .rule(let problem):
+            return problem(value).map { [([], value, .invalid(Self.failed($0)))] } ?? []
+        case .hostCheck(let request):
             guard let text = value.string else { return Self.failures(true, "is not a string", value) }
-            let doubt = question(text).map(Outcome.needsHostCheck) ?? .invalid(Self.failed("contains a wrong value"))
+            let doubt = request(text).map(Outcome.needsHostCheck) ?? .invalid(Self.failed("contains a wrong value"))
             return [([], value, doubt)]
         }
     }
@@ -100,7 +100,7 @@ package enum HostRequirement: Sendable, Hashable {
     /// Whether a server responds at each of these addresses.
     case reachable([Endpoint])
     /// Whether the directory is empty or missing, or contains data of the same version as the `postgres` binary.
-    case compatibleDataDirectory(String, programs: String, postgres: String)
+    case compatibleDataDirectory(String, binaries: String, postgres: String)
     /// Whether the binary is in the directory. An empty directory string means PATH.
     case hasBinary(String, in: String)
     /// Whether all of these binaries are in the directory.

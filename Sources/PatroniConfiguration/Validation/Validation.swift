@@ -35,11 +35,11 @@ package struct Validation: Sendable {
     /// Validates a dynamic configuration as if it were in `bootstrap.dcs`.
     static func issues(inDynamic values: JSONObject) -> [ValidationIssue] {
         let prefix = "bootstrap.dcs."
-        return Validation(["bootstrap": ["dcs": .object(values)]]).issues.compactMap { complaint in
-            guard complaint.path.hasPrefix(prefix) else { return nil }
-            var complaint = complaint
-            complaint.path.removeFirst(prefix.count)
-            return complaint
+        return Validation(["bootstrap": ["dcs": .object(values)]]).issues.compactMap { problem in
+            guard problem.path.hasPrefix(prefix) else { return nil }
+            var problem = problem
+            problem.path.removeFirst(prefix.count)
+            return problem
         }
     }
 
@@ -69,7 +69,7 @@ package struct Validation: Sendable {
                 let place = ([path(name)] + found.path).joined(separator: ".")
                 switch found.doubt {
                 case .invalid(let message): reportInvalid(place, found.value, message)
-                case .needsHostCheck(let question): hostRequirements.append((question, place, found.value.pythonText))
+                case .needsHostCheck(let request): hostRequirements.append((request, place, found.value.pythonText))
                 }
             }
         }

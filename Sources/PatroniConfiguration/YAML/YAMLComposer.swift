@@ -67,9 +67,9 @@ struct YAMLComposer {
 
     private func scalar(_ text: String, isPlain: Bool, _ event: YAMLEvent) throws(YAMLError) -> JSON {
         guard let tag = event.tag else { return isPlain ? YAMLScalar.resolve(text) : .string(text) }
-        let wanted = tag.hasPrefix(Self.standardTags) ? String(tag.dropFirst(Self.standardTags.count)) : tag
+        let desired = tag.hasPrefix(Self.standardTags) ? String(tag.dropFirst(Self.standardTags.count)) : tag
         let value: JSON?
-        switch wanted {
+        switch desired {
         case "str", "timestamp": value = .string(text)
         case "null": value = .null
         case "bool": value = YAMLScalar.bool(text.lowercased()).map(JSON.bool)
@@ -77,7 +77,7 @@ struct YAMLComposer {
         case "float": value = YAMLScalar.float(text) ?? Double(text).map(JSON.double)
         default: throw error(event, "could not determine a constructor for the tag '\(tag)'")
         }
-        guard let value else { throw error(event, "'\(text)' is no \(wanted)") }
+        guard let value else { throw error(event, "'\(text)' is no \(desired)") }
         return value
     }
 

@@ -29,7 +29,7 @@ struct DemoteClusterCommand: ControlCommand {
         section["port"] = port.flatMap { $0 == 0 ? nil : .int(Int64($0)) }
         section["primary_slot_name"] = text(primarySlotName)
         section["restore_command"] = text(restoreCommand)
-        guard RemoteSource(section) != nil else {
+        guard StandbyClusterSource(section) != nil else {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
         try await ClusterRoleChange(section: section, scope: try session.scope(clusterName), isForced: force.isForced)

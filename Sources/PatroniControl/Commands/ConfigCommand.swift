@@ -31,7 +31,7 @@ struct ExplainCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
-        var members = view.reachableLeaderFirst
+        var members = view.membersWithAPILeaderFirst
         if let member {
             members = members.filter { $0.name.text == member }
             if members.isEmpty { throw .failed("\(member) is not a member of cluster") }
@@ -77,20 +77,20 @@ struct ExplainCommand: ControlCommand {
 }
 
 extension SettingExplanation {
-    var origin: String { layers.first { $0.weight == .counts }?.origin ?? "no layer" }
+    var origin: String { layers.first { $0.precedence == .counts }?.origin ?? "no layer" }
 
     /// Returns the value, followed by the layers that set it in order of precedence.
     func text(at member: MemberName) -> String {
         let width = layers.map(\.value.displayWidth).reduce(0, max)
         let lines = layers.map { layer in
             let words =
-                switch layer.weight {
+                switch layer.precedence {
                 case .counts: "counts"
                 case .shadowed: "shadowed"
                 case .ignored: "ignored here"
                 }
             return "  \(layer.value.printable.padded(min(40, width)))  \(layer.origin.printable) (\(words))"
         }
-        return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [change] + notes).map { $0 + "\n" }.joined()
+        return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map { $0 + "\n" }.joined()
     }
 }

@@ -102,7 +102,7 @@ struct FlushCommand: ControlCommand {
             session.terminal.echo("No pending scheduled switchover")
             return
         }
-        for member in view.reachableLeaderFirst {
+        for member in view.membersWithAPILeaderFirst {
             do throws(HTTPFailure) {
                 let answer = try await session.send(.delete, "switchover", to: member)
                 if answer.status == 200 || answer.status == 404 {

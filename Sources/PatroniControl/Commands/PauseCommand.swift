@@ -50,7 +50,7 @@ private struct MaintenanceModeChange {
         let view = try await session.cluster(scope, group)
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
-        for member in view.reachableLeaderFirst {
+        for member in view.membersWithAPILeaderFirst {
             // The check is unnecessary if the leader processes the request, because it can then reach the DCS.
             if needsCheck, member.name != view.leaderName {
                 needsCheck = false

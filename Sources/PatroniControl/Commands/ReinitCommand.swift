@@ -121,7 +121,7 @@ private struct ReinitProgress {
 extension ControlSession {
     /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
     fileprivate func reinitCost(_ leader: Member) async -> String? {
-        WriteReport(json: await page("writes", of: leader, within: .seconds(3)))?.dataSize.map(ReinitAdvice.cost)
+        WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.dataSize.map(ReinitAdvice.cost)
     }
 
     /// Returns the member's last failed job, or nil if it reports none. Patroni never reports one.

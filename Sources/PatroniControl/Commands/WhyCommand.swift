@@ -45,7 +45,7 @@ struct WhyCommand: ControlCommand {
         if memberName == nil { report.headline = Assessment(facts).headline(at: session.now) }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
-        if report.responses.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
+        if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("no member could be asked") }
     }
 }
 
@@ -77,9 +77,9 @@ struct WhyReport: Sendable {
         var member: MemberName
         var kind: Kind
 
-        var page: JSON? { if case .page(let page) = kind { page } else { nil } }
-        var lastChange: TransitionReport? { TransitionReport(json: page?["last_change"]) }
-        var lastLeaderChange: TransitionReport? { TransitionReport(json: page?["last_leader_change"]) }
+        var responseBody: JSON? { if case .page(let page) = kind { page } else { nil } }
+        var lastChange: TransitionReport? { TransitionReport(json: responseBody?["last_change"]) }
+        var lastLeaderChange: TransitionReport? { TransitionReport(json: responseBody?["last_leader_change"]) }
         /// The reason why this member provided no report, if any.
         var errorMessage: String? {
             switch kind {
@@ -113,15 +113,15 @@ struct WhyReport: Sendable {
     func text(zone: (WallTime) -> Int) -> String {
         var parts: [String] = []
         if let headline {
-            let items = headline.items.map { "  - \($0)\n" }.joined()
+            let items = headline.details.map { "  - \($0)\n" }.joined()
             parts.append("\(headline.message)\n\(headline.advice)\n\(items)")
         }
         if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
         for answer in responses {
-            if let trouble = answer.page?["trouble"]?.string { parts.append("\(answer.member) says: \(trouble)\n") }
+            if let trouble = answer.responseBody?["trouble"]?.string { parts.append("\(answer.member) says: \(trouble)\n") }
         }
         if isAboutOneMember {
-            for answer in responses where answer.page != nil {
+            for answer in responses where answer.responseBody != nil {
                 let stories = [
                     answer.lastChange, answer.lastLeaderChange == answer.lastChange ? nil : answer.lastLeaderChange,
                 ]
@@ -150,7 +150,7 @@ struct WhyReport: Sendable {
     /// Returns the transactions that the change lost, as reported by the former leaders that have rejoined.
     private func losses(since change: TransitionReport?) -> [String] {
         responses.compactMap { answer in
-            guard let lost = answer.page?["lost"], let text = lost["text"]?.string, let change,
+            guard let lost = answer.responseBody?["lost"], let text = lost["text"]?.string, let change,
                 let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
             return "\(text)\(lost["transactions"] == 0 ? "" : " (patronictl lost)")\n"
@@ -159,7 +159,7 @@ struct WhyReport: Sendable {
 
     /// Why sealed failover is not possible, so that the next failover has to wait for the lease.
     private var sealedFailoverNote: String? {
-        let page = responses.first { $0.member == leader }?.page
+        let page = responses.first { $0.member == leader }?.responseBody
         return page?["sealed_failover"]?["obstacle"]?.string.map {
             "Sealed failover, which doesn't wait for the lease, is not possible: \($0).\n"
         }
@@ -168,7 +168,7 @@ struct WhyReport: Sendable {
     /// Explains why there is no leader, with each member's view of all members.
     private var noLeaderExplanation: String {
         let views = responses.compactMap { answer -> String? in
-            guard let members = answer.page?["nobody_leads"]?["members"]?.array else { return nil }
+            guard let members = answer.responseBody?["nobody_leads"]?["members"]?.array else { return nil }
             let lines = members.compactMap { $0["text"]?.string.map { "    \($0)\n" } }
             return "  as \(answer.member) sees it:\n" + lines.joined()
         }
@@ -179,7 +179,7 @@ struct WhyReport: Sendable {
 
     var json: JSON {
         let members = responses.map { answer -> JSON in
-            if let page = answer.page { return page }
+            if let page = answer.responseBody { return page }
             return ["member": .string(answer.member.text), "error": .string(answer.errorMessage ?? "")]
         }
         if isAboutOneMember, let only = members.first { return only }
@@ -192,5 +192,5 @@ struct WhyReport: Sendable {
 }
 
 extension WhyReport.Response {
-    func clockAhead(of now: WallTime) -> Duration? { page.flatMap { MemberResponse.clockAhead(in: $0, of: now) } }
+    func clockAhead(of now: WallTime) -> Duration? { responseBody.flatMap { MemberResponse.clockAhead(in: $0, of: now) } }
 }

@@ -20,7 +20,7 @@ struct DrillReport: Sendable {
     /// The results that were worse than the forecast.
     var deviations: [String] {
         var found: [String] = []
-        if let leader, !(forecast.leaders + forecast.leadersIfAhead).contains(leader) {
+        if let leader, !(forecast.nextLeaders + forecast.leadersIfAhead).contains(leader) {
             found.append("\(leader) leads, which was not foreseen")
         }
         if leader == nil { found.append("no member has taken over") }
@@ -47,7 +47,7 @@ struct DrillReport: Sendable {
     }
 
     var lines: [String] {
-        let foreseen = (forecast.leaders + forecast.leadersIfAhead).map(\.text).joined(separator: " or ")
+        let foreseen = (forecast.nextLeaders + forecast.leadersIfAhead).map(\.text).joined(separator: " or ")
         let former = forecast.formerLeader?.text ?? "the old leader"
         return [
             "# \(kind.title) drill of \(scope), \(LocalTime.timestamp(began))", "",

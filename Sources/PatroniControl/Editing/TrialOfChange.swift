@@ -34,7 +34,7 @@ struct ProvisionalChange: Sendable {
         /// change.
         init?(_ answer: WhyReport.Response, at now: WallTime) {
             // Versions without rollback support do not have this field.
-            guard answer.page?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
+            guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
                 return nil
             }
             name = answer.member
@@ -54,7 +54,7 @@ struct ProvisionalChange: Sendable {
 
     /// Selects a member that supports rollback, and throws if there is none.
     init(_ time: ConfirmationTimeout, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        for member in view.reachableLeaderFirst {
+        for member in view.membersWithAPILeaderFirst {
             guard let rollbackMember = RollbackMember(await session.fetchWhy(member), at: session.now) else { continue }
             self.init(time, by: rollbackMember, isLeader: member.name == view.cluster.leaderName)
             return
@@ -78,7 +78,7 @@ struct ProvisionalChange: Sendable {
         guard let change = UnconfirmedChange(in: written) else { return "" }
         let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
         let delay =
-            isLeader ? .zero : UnconfirmedChange.replicaDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
+            isLeader ? .zero : UnconfirmedChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
         let time = LocalTime.timestamp(change.deadline + delay - rollbackMember.clockAhead)
         let who =
             isLeader ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"

@@ -15,7 +15,7 @@ extension ControlSession {
 
     /// Builds the live cluster from responses that have already been collected.
     func liveCluster(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
-        let reports = facts.responses.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
+        let reports = facts.responses.compactMapValues { $0.statusPage.flatMap(MemberReport.init(statusPage:)) }
         return try liveCluster(facts.cluster, reports, facts.scope, group)
     }
 
@@ -24,12 +24,12 @@ extension ControlSession {
     ) throws(ControlError) -> LiveCluster {
         let settings = cluster.settings
         // A Consul session can expire at any time between half of its TTL and the full TTL.
-        let shortest = try dcs(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
+        let shortest = try dcs(scope, group).dcsType == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
             cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
     }
 
     private func report(of member: Member) async -> MemberReport? {
-        await page("patroni", of: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
+        await fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
     }
 }

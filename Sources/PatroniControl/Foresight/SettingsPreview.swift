@@ -24,7 +24,7 @@ struct SettingsPreview {
     let immediateEffects: [String]
     let warnings: [String]
     /// The forecast for each event with the current settings and with the new ones.
-    let events: [(now: Forecast, then: Forecast)]
+    let forecasts: [(now: Forecast, then: Forecast)]
 
     init(_ live: LiveCluster, from old: JSONObject, to new: JSONObject) {
         changes = Self.changes(Self.leaves(old), Self.leaves(new))
@@ -33,7 +33,7 @@ struct SettingsPreview {
         immediateEffects = live.reactions(to: settings)
         let then = live.with(settings)
         let asked: [WhatIf] = (live.leader.map { [.failure($0)] } ?? []) + [.dcsOutage]
-        events = asked.map { (live.forecast($0), then.forecast($0)) }
+        forecasts = asked.map { (live.forecast($0), then.forecast($0)) }
     }
 
     private static func changes(_ old: [String: JSON], _ new: [String: JSON]) -> [Change] {
@@ -61,7 +61,7 @@ struct SettingsPreview {
         lines += warnings.map { "  \($0)" }
         lines += ["", immediateEffects.isEmpty ? "No member would act differently." : "At once:"]
         lines += immediateEffects.map { "  \($0)" }
-        for (now, then) in events {
+        for (now, then) in forecasts {
             lines += ["", "If \(now.event.text):"]
             if now == then {
                 lines += ["  as with the present settings"] + now.lines.map { "  \($0)" }
@@ -83,7 +83,7 @@ struct SettingsPreview {
                     ]
                 }),
             "doubts": .array(warnings.map(JSON.string)), "at_once": .array(immediateEffects.map(JSON.string)),
-            "events": .array(events.map { ["now": .object($0.now.json), "then": .object($0.then.json)] }),
+            "events": .array(forecasts.map { ["now": .object($0.now.json), "then": .object($0.then.json)] }),
         ]
     }
 }

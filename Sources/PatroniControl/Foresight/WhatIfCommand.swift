@@ -70,7 +70,7 @@ struct WhatIfResult: Sendable {
         forecast = live.forecast(event)
         unreachableMembers = live.unreachableMembers
         let other = unreachableMembers.isEmpty ? forecast : live.assumingAllReachable.forecast(event)
-        let isSame = other.leaders == forecast.leaders && other.writes == forecast.writes && other.loss == forecast.loss
+        let isSame = other.nextLeaders == forecast.nextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
         ifAllReachable = isSame ? nil : other
     }
 

@@ -15,24 +15,24 @@ struct LossExport {
     private let write: (String) -> Void
     private var renderer: any LossRenderer
     /// All reasons why the output is incomplete.
-    private(set) var gaps: [String]
+    private(set) var incompletenessReasons: [String]
     /// The tails that were written, and whether all their transactions were received.
-    private var written: [(tail: LostTail, isWhole: Bool)] = []
+    private var exportedWAL: [(tail: DivergedWAL, isWhole: Bool)] = []
 
-    init(_ session: ControlSession, renderer: any LossRenderer, gaps: [String], write: @escaping (String) -> Void) {
-        (self.session, self.renderer, self.gaps, self.write) = (session, renderer, gaps, write)
+    init(_ session: ControlSession, renderer: any LossRenderer, incompletenessReasons: [String], write: @escaping (String) -> Void) {
+        (self.session, self.renderer, self.incompletenessReasons, self.write) = (session, renderer, incompletenessReasons, write)
     }
 
-    mutating func finish() { write(renderer.finish(gaps: gaps)) }
+    mutating func finish() { write(renderer.finish(gaps: incompletenessReasons)) }
 
     /// Writes the transactions of one tail. `streams` is false for a member of an earlier version that does not support
     /// streaming.
-    mutating func add(_ tail: LostTail, of member: Member, streams: Bool) async {
+    mutating func add(_ tail: DivergedWAL, of member: Member, streams: Bool) async {
         write(renderer.begin(tail))
         // A replica can have received transactions that the promoted replica had not, so two members can have the same
         // ones. They must not be replayed twice.
-        if written.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endTail()) }
-        var state = TailState(duplicateOf: written.first { $0.tail.overlaps(tail) }?.tail.member)
+        if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endDivergedWAL()) }
+        var state = WALExportState(duplicateOf: exportedWAL.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
         if tail.directory == nil {
             failure = tail.problems.last ?? "its WAL was not kept"
@@ -47,28 +47,28 @@ struct LossExport {
         }
         if let failure { write(render(.gap(failure), &state)) }
         let isWhole = state.gaps.isEmpty
-        if state.inexact > 0 {
-            write(render(.gap("transactions that are shown only as comments: \(state.inexact)"), &state))
+        if state.unreplayableTransactionCount > 0 {
+            write(render(.gap("transactions that are shown only as comments: \(state.unreplayableTransactionCount)"), &state))
         }
-        write(renderer.endTail())
-        gaps += state.gaps.map { "\(tail.member), timeline \(tail.timeline): \($0)" }
-        if state.total > 0 { written.append((tail, isWhole)) }
+        write(renderer.endDivergedWAL())
+        incompletenessReasons += state.gaps.map { "\(tail.member), timeline \(tail.commonTimeline): \($0)" }
+        if state.transactionCount > 0 { exportedWAL.append((tail, isWhole)) }
     }
 
-    private struct TailState {
+    private struct WALExportState {
         var duplicateOf: MemberName?
-        var total = 0
-        var inexact = 0
+        var transactionCount = 0
+        var unreplayableTransactionCount = 0
         var gaps: [String] = []
         var hasEnded = false
     }
 
-    private mutating func render(_ event: LossEvent, _ state: inout TailState) -> String {
+    private mutating func render(_ event: LossEvent, _ state: inout WALExportState) -> String {
         switch event {
         case .begin(var transaction):
-            if let other = state.duplicateOf { transaction.reasons.append("it might also be shown for \(other)") }
-            state.total += 1
-            if !transaction.isExact { state.inexact += 1 }
+            if let other = state.duplicateOf { transaction.reasonsNotToExecute.append("it might also be shown for \(other)") }
+            state.transactionCount += 1
+            if !transaction.isExact { state.unreplayableTransactionCount += 1 }
             return renderer.render(.begin(transaction))
         case .gap(let reason): state.gaps.append(reason)
         case .end: state.hasEnded = true
@@ -79,7 +79,7 @@ struct LossExport {
 
     /// Streams the tail's transactions. Returns an error message if the stream ended early.
     private mutating func stream(
-        _ tail: LostTail, of member: Member, _ state: inout TailState
+        _ tail: DivergedWAL, of member: Member, _ state: inout WALExportState
     ) async throws(HTTPFailure) -> String? {
         let response = try await session.stream("lost?stream=\(tail.id)", from: member)
         var parser = LossEventParser()
@@ -109,11 +109,11 @@ struct LossExport {
     }
 
     private mutating func fetchLegacy(
-        _ tail: LostTail, of member: Member, _ state: inout TailState
+        _ tail: DivergedWAL, of member: Member, _ state: inout WALExportState
     ) async throws(HTTPFailure) -> String? {
         let answer = try await session.send(.get, "lost?changes", to: member, within: .seconds(60))
         guard let all = answer.json?["lost"]?.array else { return String(answer.text.prefix(300)) }
-        let changes = all.compactMap { LostChanges(json: $0) }.first { $0.tail.id == tail.id }
+        let changes = all.compactMap { LostChanges(json: $0) }.first { $0.divergedWAL.id == tail.id }
         for transaction in changes?.transactions ?? [] {
             let events = [.begin(transaction)] + transaction.statements.map(LossEvent.statement) + [.commit]
             write(events.map { render($0, &state) }.joined())
@@ -123,14 +123,14 @@ struct LossExport {
     }
 }
 
-extension LostTail {
-    fileprivate func overlaps(_ other: LostTail) -> Bool {
-        systemIdentifier == other.systemIdentifier && timeline == other.timeline && member != other.member
-            && fork < other.end ?? other.fork && other.fork < end ?? fork
+extension DivergedWAL {
+    fileprivate func overlaps(_ other: DivergedWAL) -> Bool {
+        systemIdentifier == other.systemIdentifier && commonTimeline == other.commonTimeline && member != other.member
+            && forkLSN < other.endLSN ?? other.forkLSN && other.forkLSN < endLSN ?? forkLSN
     }
 
-    fileprivate func contains(_ other: LostTail) -> Bool {
-        overlaps(other) && timelines.first == other.timelines.first && fork <= other.fork
-            && other.end ?? other.fork <= end ?? fork
+    fileprivate func contains(_ other: DivergedWAL) -> Bool {
+        overlaps(other) && timelines.first == other.timelines.first && forkLSN <= other.forkLSN
+            && other.endLSN ?? other.forkLSN <= endLSN ?? forkLSN
     }
 }

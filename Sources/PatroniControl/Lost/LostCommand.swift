@@ -33,7 +33,7 @@ struct LostListCommand: ControlCommand {
         let (report, _) = await session.lossReport(view, of: view.members(.any))
         session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
         if report.responseCount == 0 { throw .failed("no member could be asked") }
-        if !report.gaps.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
+        if !report.incompletenessReasons.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
     }
 }
 
@@ -63,37 +63,37 @@ struct LostShowCommand: ControlCommand {
             for complaint in report.errors { session.terminal.printError(complaint.escapedForDisplay) }
             throw .failed("no member could be asked")
         }
-        if let timeline, report.tails.isEmpty, !report.history.contains(where: { $0.timeline.rawValue == timeline }) {
+        if let timeline, report.divergedWAL.isEmpty, !report.history.contains(where: { $0.timeline.rawValue == timeline }) {
             throw .failed("timeline \(timeline) has not ended; \"patronictl lost\" shows the timelines with losses")
         }
         let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
         var json = ""
-        var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), gaps: report.gaps) { text in
+        var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), incompletenessReasons: report.incompletenessReasons) { text in
             if isYAML { json += text } else { session.terminal.write(text) }
         }
         // Of the tails that begin at the same LSN, the longest contains the others.
-        let tails = report.tails.filter { $0.loss?.isEmpty != true }.sorted {
-            ($0.timeline, $0.fork, $1.end ?? .zero) < ($1.timeline, $1.fork, $0.end ?? .zero)
+        let tails = report.divergedWAL.filter { $0.loss?.isEmpty != true }.sorted {
+            ($0.commonTimeline, $0.forkLSN, $1.endLSN ?? .zero) < ($1.commonTimeline, $1.forkLSN, $0.endLSN ?? .zero)
         }
         for tail in tails {
-            guard let source = sources.first(where: { $0.tails.contains(tail) }) else { continue }
+            guard let source = sources.first(where: { $0.divergedWAL.contains(tail) }) else { continue }
             await export.add(tail, of: source.member, streams: source.supportsStreaming)
         }
         export.finish()
         if isYAML { session.terminal.write(YAML.text((try? JSON.parse(json)) ?? .null)) }
-        if isScript, tails.isEmpty, export.gaps.isEmpty {
+        if isScript, tails.isEmpty, export.incompletenessReasons.isEmpty {
             let text = member.map { "\($0) has no record of a lost transaction" } ?? "nothing was lost"
             session.terminal.write(ReplayScript.comment(text))
         }
         if session.terminal.hasFailedToWrite { throw .failed("could not write all of the output") }
-        for gap in export.gaps { session.terminal.printError("INCOMPLETE: \(gap.escapedForDisplay)") }
-        if !export.gaps.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
+        for gap in export.incompletenessReasons { session.terminal.printError("INCOMPLETE: \(gap.escapedForDisplay)") }
+        if !export.incompletenessReasons.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
     }
 }
 
 private struct LossSource {
     var member: Member
-    var tails: [LostTail]
+    var divergedWAL: [DivergedWAL]
     /// The member supports `GET /lost?stream=ID`.
     var supportsStreaming: Bool
 }
@@ -104,9 +104,9 @@ extension ControlSession {
     ) async -> (LostReport, [LossSource]) {
         let days = view.cluster.configuration?.values["postgresql"]?["lost_wal"]?["days"]?.int ?? 30
         var report = LostReport(
-            history: view.cluster.history?.rows ?? [], expectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
+            history: view.cluster.history?.rows ?? [], recordsExpectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
             member: member, timeline: timeline)
-        report.check(leader: view.cluster.leaderMember)
+        report.checkForOngoingFailover(leader: view.cluster.leaderMember)
         var sources: [LossSource] = []
         for member in members {
             if member.role == .primary, member.name != view.leaderName {
@@ -115,7 +115,7 @@ extension ControlSession {
             do throws(HTTPFailure) {
                 let answer = try await send(.get, "lost", to: member, within: .seconds(30))
                 let page = answer.json
-                let tails = page?["lost"]?.array?.compactMap { LostTail(json: $0) }
+                let tails = page?["lost"]?.array?.compactMap { DivergedWAL(json: $0) }
                 guard let tails, tails.count == page?["lost"]?.array?.count else {
                     // Patroni and older versions treat the path as a health check and respond with their status.
                     let isHealthCheck = answer.isSuccess || answer.status == 503
@@ -123,8 +123,8 @@ extension ControlSession {
                     report.add(.error("\(member.name) can't tell: \(why)"))
                     continue
                 }
-                report.add(.tails(tails))
-                sources.append(LossSource(member: member, tails: tails, supportsStreaming: page?["streams"] == true))
+                report.add(.divergedWAL(tails))
+                sources.append(LossSource(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
             } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
         }
         return (report, sources)

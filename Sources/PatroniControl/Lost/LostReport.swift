@@ -9,31 +9,31 @@ struct LostReport {
     var history: [TimelineHistory.Row]
     /// Records are expected only for failovers since this time, because older ones might have been removed. A record of
     /// the last failover is always expected.
-    var expectedSince = WallTime(microseconds: 0)
+    var recordsExpectedSince = WallTime(microseconds: 0)
     /// If set, the report covers only this member.
     var member: String?
     /// If set, the report covers only the failover that ended this timeline.
     var timeline: Timeline?
-    private(set) var tails: [LostTail] = []
+    private(set) var divergedWAL: [DivergedWAL] = []
     private(set) var responseCount = 0
     private(set) var errors: [String] = []
 
     enum Response {
-        case tails([LostTail])
+        case divergedWAL([DivergedWAL])
         case error(String)
     }
 
     mutating func add(_ answer: Response) {
         switch answer {
-        case .tails(let found):
+        case .divergedWAL(let found):
             responseCount += 1
-            tails = (tails + found.filter { timeline == nil || $0.timeline == timeline }).sorted { $0.at < $1.at }
+            divergedWAL = (divergedWAL + found.filter { timeline == nil || $0.commonTimeline == timeline }).sorted { $0.discardedAt < $1.discardedAt }
         case .error(let text): errors.append(text)
         }
     }
 
     /// Adds a gap if a failover is in progress, because the history does not contain it yet.
-    mutating func check(leader: Member?) {
+    mutating func checkForOngoingFailover(leader: Member?) {
         guard let leader else { return errors.append("The cluster has no leader, so a failover can follow.") }
         let isPromoted = leader.role == .primary || leader.role == .standbyLeader
         let recorded = TimelineHistory(rows: history).current
@@ -43,18 +43,18 @@ struct LostReport {
 
     func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
         switch format {
-        case .json: return JSON.array(tails.map { .object($0.json) }).text(.spaced) + "\n"
-        case .yaml, .yml: return YAML.text(.array(tails.map { .object($0.json) })) + "\n"
+        case .json: return JSON.array(divergedWAL.map { .object($0.json) }).text(.spaced) + "\n"
+        case .yaml, .yml: return YAML.text(.array(divergedWAL.map { .object($0.json) })) + "\n"
         case .tsv: return table(zone, "; ").machineText(format, omittingEmpty: false)
         case .pretty: break
         }
-        let text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
+        let text = divergedWAL.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
         return text + notes.map { $0.escapedForDisplay + "\n" }.joined()
     }
 
     /// Builds the output table. `separator` joins the names of database tables within one cell.
     private func table(_ zone: (WallTime) -> Int, _ separator: String) -> OutputTable {
-        let nothing = gaps.isEmpty ? "nothing was lost" : "none found on this member"
+        let nothing = incompletenessReasons.isEmpty ? "nothing was lost" : "none found on this member"
         func time(_ time: WallTime?) -> JSON {
             time.map { .string($0.iso8601(offset: zone($0), separator: " ")) } ?? ""
         }
@@ -62,13 +62,13 @@ struct LostReport {
             columns: [
                 "Member", "When", "TL", "From", "To", "Transactions", "Rows", "First commit", "Last commit", "Tables",
             ],
-            rows: tails.map { tail in
+            rows: divergedWAL.map { tail in
                 [
-                    .string(tail.member.text), time(WallTime(secondsSince1970: tail.at.secondsSince1970)),
-                    .int(Int64(tail.timeline.rawValue)), .string("\(tail.fork)"),
-                    .string(tail.end.map { "\($0)" } ?? ""),
-                    tail.loss.map { .int(Int64($0.transactions)) } ?? "unknown",
-                    tail.loss.map { .int(Int64($0.rows)) } ?? "unknown", time(tail.loss?.firstCommit),
+                    .string(tail.member.text), time(WallTime(secondsSince1970: tail.discardedAt.secondsSince1970)),
+                    .int(Int64(tail.commonTimeline.rawValue)), .string("\(tail.forkLSN)"),
+                    .string(tail.endLSN.map { "\($0)" } ?? ""),
+                    tail.loss.map { .int(Int64($0.transactionCount)) } ?? "unknown",
+                    tail.loss.map { .int(Int64($0.rowCount)) } ?? "unknown", time(tail.loss?.firstCommit),
                     time(tail.loss?.lastCommit),
                     .string(Self.tables(tail, nothing: nothing).joined(separator: separator)),
                 ]
@@ -76,39 +76,39 @@ struct LostReport {
     }
 
     /// Returns one line per table, such as `app: public.orders +3 ~1 -2`.
-    private static func tables(_ tail: LostTail, nothing: String) -> [String] {
+    private static func tables(_ tail: DivergedWAL, nothing: String) -> [String] {
         guard let loss = tail.loss else { return [] }
         if loss.isEmpty { return [nothing] }
         var lines = loss.tables.map { "\($0)" }
-        if loss.catalogueChanges > 0 { lines.append("changes of the catalogue: \(loss.catalogueChanges)") }
-        if loss.prepared > 0 { lines.append("prepared transactions: \(loss.prepared)") }
+        if loss.catalogChangeCount > 0 { lines.append("changes of the catalogue: \(loss.catalogChangeCount)") }
+        if loss.preparedTransactionCount > 0 { lines.append("prepared transactions: \(loss.preparedTransactionCount)") }
         return lines
     }
 
     private var notes: [String] {
-        let problems = tails.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.fork): \($0)" } }
-        guard tails.isEmpty, gaps.isEmpty else { return problems + gaps }
+        let problems = divergedWAL.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.forkLSN): \($0)" } }
+        guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else { return problems + incompletenessReasons }
         return [
             history.isEmpty ? "Nothing was lost: the leader has never changed." : "No member has a record of a loss."
         ]
     }
 
     /// The reasons why more might have been lost than the tails show.
-    var gaps: [String] {
-        let unread = tails.filter { tail in
+    var incompletenessReasons: [String] {
+        let unread = divergedWAL.filter { tail in
             if tail.loss == nil || tail.isReadToEnd == false { return true }
-            return tail.isReadToEnd == nil && tail.loss?.isEmpty == true && tail.at >= expectedSince
+            return tail.isReadToEnd == nil && tail.loss?.isEmpty == true && tail.discardedAt >= recordsExpectedSince
         }.map { tail in
             let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
-            return "The WAL of \(tail.member) from \(tail.fork) on was not read to its end: \(reason)."
+            return "The WAL of \(tail.member) from \(tail.forkLSN) on was not read to its end: \(reason)."
         }
-        return unread + trimmedHistory + history.indices.compactMap(unexplainedFailover) + errors
+        return unread + trimmedHistoryWarnings + history.indices.compactMap(unexplainedFailover) + errors
     }
 
     /// Reports a gap if `max_timelines_history` might have removed failovers that are recent enough to be expected.
-    private var trimmedHistory: [String] {
+    private var trimmedHistoryWarnings: [String] {
         guard timeline == nil, member == nil, let first = history.first, first.timeline > Timeline(1),
-            let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= expectedSince
+            let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= recordsExpectedSince
         else { return [] }
         return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
     }
@@ -118,7 +118,7 @@ struct LostReport {
     private func unexplainedFailover(_ index: Int) -> String? {
         let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
         let primary = previous?.newLeader
-        let isRecent = row.time.flatMap { JSON.string($0).wallTime }.map { $0 >= expectedSince } ?? false
+        let isRecent = row.time.flatMap { JSON.string($0).wallTime }.map { $0 >= recordsExpectedSince } ?? false
         // The history has an additional row with the same LSN if timeline IDs were skipped.
         if row.switchpoint == previous?.switchpoint { return nil }
         let isLast = history.last?.switchpoint == row.switchpoint
@@ -126,8 +126,8 @@ struct LostReport {
         else { return nil }
         // A primary that is promoted again after a restart has replayed all its WAL.
         if row.isUpgrade || primary != nil && primary == row.newLeader { return nil }
-        let isExplained = tails.contains { tail in
-            tail.timeline == row.timeline && tail.fork == row.switchpoint
+        let isExplained = divergedWAL.contains { tail in
+            tail.commonTimeline == row.timeline && tail.forkLSN == row.switchpoint
                 && primary.map { $0 == tail.member } ?? !(tail.isClone && row.timeline == Timeline(1))
         }
         if isExplained { return nil }

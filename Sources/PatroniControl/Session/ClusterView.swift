@@ -44,7 +44,7 @@ struct ClusterView: Sendable {
     }
 
     /// All members with a REST API, the leader first.
-    var reachableLeaderFirst: [Member] {
+    var membersWithAPILeaderFirst: [Member] {
         let leader = cluster.leaderMember.flatMap { $0.apiURL == nil ? nil : $0 }
         return (leader.map { [$0] } ?? []) + cluster.members.filter { $0.apiURL != nil && $0.name != leader?.name }
     }

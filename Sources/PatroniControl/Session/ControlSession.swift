@@ -127,7 +127,7 @@ final class ControlSession: Sendable {
 
     /// Returns the JSON body of a `GET` request, regardless of the status. Returns nil if there is no response or it is
     /// not JSON.
-    func page(_ endpoint: String, of member: Member, within limit: Duration) async -> JSON? {
+    func fetchJSON(_ endpoint: String, from member: Member, within limit: Duration) async -> JSON? {
         (try? await send(.get, endpoint, to: member, within: limit))?.json
     }
 

@@ -58,7 +58,7 @@ struct MemberTable {
             ("Tags", withHost.contains { !$0.tags.isEmpty }),
         ]
         // Patroni has no such column. It appears only if the cluster has patroni-swift members.
-        let own = isExtended && rows.contains { $0.guards != nil } ? ["Guards"] : []
+        let own = isExtended && rows.contains { $0.fencingMechanisms != nil } ? ["Guards"] : []
         return all.filter { isExtended || $0.1 }.map(\.0) + own
     }
 
@@ -88,7 +88,7 @@ struct MemberTable {
         return cells(received) + cells(replayed)
     }
 
-    private func cells(_ distance: ClusterOverview.Position) -> [JSON] {
+    private func cells(_ distance: ClusterOverview.PositionWithLag) -> [JSON] {
         switch distance {
         case .unknown: ["unknown", ""]
         case .known(let position, let lag):
@@ -107,7 +107,7 @@ struct MemberTable {
             guard let restart = row.scheduledRestart, let schedule = restart["schedule"] else { return "" }
             let version = restart["postgres_version"].map { " if version < \($0.pythonText)" } ?? ""
             return .string(schedule.pythonText + version)
-        case "Guards": return .string(row.guards ?? "")
+        case "Guards": return .string(row.fencingMechanisms ?? "")
         default: return tags(row)
         }
     }
@@ -165,9 +165,9 @@ struct MemberTable {
         if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let upgrade = cluster.upgrade,
             upgrade.isInProgress
         {
-            let isLeaderless = upgrade.isOpen && upgrade.problem == nil && cluster.leader == nil
+            let isLeaderless = upgrade.isCommitted && upgrade.problem == nil && cluster.leader == nil
             lines.append(
-                " Upgrade to PostgreSQL \(upgrade.version): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)")
+                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)")
         }
         if let plan = page.scheduledSwitchover {
             lines.append(" Switchover scheduled at: \(plan.at.iso)")
@@ -197,8 +197,8 @@ enum Topology {
         let names = Set(replicas.map(\.name.text))
         var children: [String: [ClusterOverview.Row]] = [:]
         for row in replicas {
-            let wanted = row.tags["replicatefrom"]?.string ?? ""
-            let parent = names.contains(wanted) && wanted != row.name.text ? wanted : leader?.name.text ?? ""
+            let desired = row.tags["replicatefrom"]?.string ?? ""
+            let parent = names.contains(desired) && desired != row.name.text ? desired : leader?.name.text ?? ""
             children[parent, default: []].append(row)
         }
         var result: [(String, ClusterOverview.Row)] = []

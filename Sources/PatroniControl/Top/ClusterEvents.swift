@@ -14,7 +14,7 @@ struct ClusterEvent: Hashable {
         var events: Set<ClusterEvent> = []
         var takeovers: [TransitionReport] = []
         for (name, answer) in facts.responses {
-            guard let why = answer.why else { continue }
+            guard let why = answer.whyResponse else { continue }
             for story in [why["last_leader_change"], why["last_change"]].compactMap({ TransitionReport(json: $0) }) {
                 events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.oneLineSummary))
                 if story.isTakeover { takeovers.append(story) }

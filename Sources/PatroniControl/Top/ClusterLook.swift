@@ -64,7 +64,7 @@ struct ClusterPoller {
     private mutating func discoverMembers() async {
         guard let own = session.configuration.ownMember else { return }
         facts.cluster.members = [own]
-        let remembered = await session.fetchWhy(own).page?["remembered"]
+        let remembered = await session.fetchWhy(own).responseBody?["remembered"]
         if let settings = remembered?["settings"]?.object {
             facts.cluster.configuration = StoredConfiguration(values: settings, version: KeyVersion(""))
             facts.settings = facts.cluster.settings
@@ -91,25 +91,25 @@ struct ClusterPoller {
     private static func query(
         _ member: Member, _ fetchesWhy: Bool, _ isLeader: Bool, _ known: MemberResponse?, _ session: ControlSession
     ) async -> (answer: MemberResponse, account: WhyReport.Response?) {
-        var answer = MemberResponse(status: .unreachable(""), why: known?.why, clockAhead: known?.clockAhead ?? .zero)
+        var answer = MemberResponse(status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)
         do throws(HTTPFailure) {
             let page = try await session.send(.get, "patroni", to: member, within: .seconds(3))
             guard let json = page.json, json.object != nil else {
                 answer.status = .unreachable("its answer is no JSON object")
                 return (answer, nil)
             }
-            answer.status = .page(json)
+            answer.status = .reachable(json)
         } catch {
             answer.status = .unreachable("\(error)")
             return (answer, WhyReport.Response(member: member.name, kind: .unreachable("\(error)")))
         }
         let account = fetchesWhy ? await session.fetchWhy(member) : nil
         if let account {
-            answer.why = account.page
+            answer.whyResponse = account.responseBody
             answer.clockAhead = account.clockAhead(of: session.now) ?? answer.clockAhead
         }
         if isLeader || answer.acceptsWrites {
-            answer.writes = WriteReport(json: await session.page("writes", of: member, within: .seconds(6)))
+            answer.writes = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
         }
         return (answer, account)
     }

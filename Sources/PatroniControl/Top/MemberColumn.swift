@@ -64,7 +64,7 @@ struct MemberColumn {
         case .lag:
             return member.lag?.humanReadable ?? ""
         case .timeline: return row?.timeline.map { "\($0)" } ?? ""
-        case .guards: return (row?.guards ?? "").printable
+        case .guards: return (row?.fencingMechanisms ?? "").printable
         }
     }
 }

@@ -30,11 +30,11 @@ struct TopScreen {
         // On a very short screen, the header has priority.
         top = Array(top.prefix(max(2, height - 4)))
         var room = height - top.count - 1
-        let wanted = model.panel == .events ? 0 : min(panel(Int.max).count + 1, room * 2 / 3)
-        var middle = members(max(2, room - wanted - (room > 8 ? 1 : 0)))
+        let desired = model.panel == .events ? 0 : min(panel(Int.max).count + 1, room * 2 / 3)
+        var middle = members(max(2, room - desired - (room > 8 ? 1 : 0)))
         if room > 8 { middle = gap + middle }
         room -= middle.count
-        let notes = Array(notes.prefix(max(0, room - wanted)))
+        let notes = Array(notes.prefix(max(0, room - desired)))
         room -= notes.count
         let below = room > 1 ? gap + panel(room - 1) : panel(room)
         let empty = [StyledLine](repeating: "", count: max(0, room - below.count))
@@ -68,7 +68,7 @@ struct TopScreen {
             lines.append(StyledLine(((index == 0 ? mark : "    ") + line).padded(width), bar))
         }
         for line in headline.advice.wrapped(width - 5) { lines.append(StyledLine("    " + line, .strong)) }
-        for item in headline.items {
+        for item in headline.details {
             for (index, line) in item.wrapped(width - 7).enumerated() {
                 lines.append(StyledLine((index == 0 ? "    - " : "      ") + line))
             }
@@ -76,7 +76,7 @@ struct TopScreen {
         return lines
     }
 
-    private var secondsLeft: Int64? { assessment.facts.lease.map { max(0, ($0.expiresAt - now).secondsRoundedUp) } }
+    private var leaseSecondsLeft: Int64? { assessment.facts.lease.map { max(0, ($0.expiresAt - now).secondsRoundedUp) } }
 
     // MARK: Members
 
@@ -124,7 +124,7 @@ struct TopScreen {
         if assessment.facts.responses[leader.name]?.isFailsafeActive == true {
             return StyledLine("   goes on without the store, as all members agree", .warning)
         }
-        guard let lease = assessment.facts.lease, let left = secondsLeft, lease.holder == leader.name else { return nil }
+        guard let lease = assessment.facts.lease, let left = leaseSecondsLeft, lease.holder == leader.name else { return nil }
         let (whole, length) = (max(1, lease.ttl.wholeSeconds), max(4, min(30, width - 34)))
         let full = min(length, Int(left) * length / Int(whole))
         let bar = String(repeating: "#", count: full) + String(repeating: "-", count: length - full)
@@ -151,10 +151,10 @@ struct TopScreen {
         // Omit the members' problems if an unreachable leader or DCS explains them.
         let isLeaderReachable = assessment.leader?.isUnreachable == false && assessment.facts.dcsError == nil
         for answer in assessment.facts.responses.sorted(by: { $0.key < $1.key }) where isLeaderReachable {
-            guard let trouble = answer.value.why?["trouble"]?.string else { continue }
+            guard let trouble = answer.value.whyResponse?["trouble"]?.string else { continue }
             notes.append("\(answer.key) says: \(trouble)")
         }
-        let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.why }
+        let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.whyResponse }
         if let obstacle = page?["sealed_failover"]?["obstacle"]?.string {
             notes.append("A failover waits for the lease: \(obstacle).")
         }

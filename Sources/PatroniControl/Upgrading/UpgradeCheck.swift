@@ -10,9 +10,9 @@ struct UpgradeCheck {
     let version: Int
     let leader: MemberName?
     /// Whether commits will block until a replica has been cloned.
-    private var awaitsReplica = false
-    private(set) var cluster = UpgradeReport()
-    private(set) var members: [(name: MemberName, report: UpgradeReport)] = []
+    private var commitsWillWaitForReplica = false
+    private(set) var clusterReport = UpgradeReport()
+    private(set) var memberReports: [(name: MemberName, report: UpgradeReport)] = []
 
     /// Runs the rehearsal on all members concurrently.
     init(_ view: ClusterView, _ request: UpgradeRequest, reinitializesManually: Bool, _ session: ControlSession) async
@@ -28,44 +28,44 @@ struct UpgradeCheck {
         _ view: ClusterView, version: Int, reinitializesManually: Bool = false,
         answers: [(name: MemberName, report: UpgradeReport)]
     ) {
-        (self.version, leader, members) = (version, view.leaderName, answers)
+        (self.version, leader, memberReports) = (version, view.leaderName, answers)
         checkCluster(view)
         checkReceivers(view)
         checkReplicas(reinitializesManually: reinitializesManually)
     }
 
-    var isPossible: Bool { cluster.isPossible && members.allSatisfy { $0.report.isPossible } }
-    var estimatedDowntime: Duration? { members.first { $0.name == leader }?.report.estimatedDowntime }
+    var isPossible: Bool { clusterReport.isPossible && memberReports.allSatisfy { $0.report.isPossible } }
+    var estimatedDowntime: Duration? { memberReports.first { $0.name == leader }?.report.estimatedDowntime }
 
     private mutating func checkCluster(_ view: ClusterView) {
-        if let obstacle = view.cluster.outdatedAgentsObstacle { cluster.addFinding(.obstacle, obstacle) }
-        if leader == nil { cluster.addFinding(.obstacle, "no member leads: patronictl why tells more") }
-        if view.settings.isPaused { cluster.addFinding(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
-        if view.isCitus { cluster.addFinding(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
+        if let obstacle = view.cluster.outdatedAgentsObstacle { clusterReport.addFinding(.obstacle, obstacle) }
+        if leader == nil { clusterReport.addFinding(.obstacle, "no member leads: patronictl why tells more") }
+        if view.settings.isPaused { clusterReport.addFinding(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
+        if view.isCitus { clusterReport.addFinding(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
         if let remote = view.settings.standbyCluster {
             let place = remote.hosts.map { " of \($0)" } ?? ""
-            cluster.addFinding(
+            clusterReport.addFinding(
                 .obstacle,
                 "this is a standby cluster\(place): upgrade that one first, then remove this one and let it copy anew")
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
-            awaitsReplica = true
-            cluster.addFinding(.notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
+            commitsWillWaitForReplica = true
+            clusterReport.addFinding(.notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
         }
     }
 
     private mutating func checkReplicas(reinitializesManually: Bool) {
-        if Set(members.compactMap(\.report.oldVersion)).count > 1 {
-            cluster.addFinding(
+        if Set(memberReports.compactMap(\.report.oldVersion)).count > 1 {
+            clusterReport.addFinding(
                 .obstacle, "the members are running different major versions. Wait for the last upgrade to finish")
         }
-        let space = members.compactMap(\.report.hasSpaceForBothClusters)
+        let space = memberReports.compactMap(\.report.hasSpaceForBothClusters)
         guard !space.isEmpty, !space.contains(true) else { return }
         let fact = "no replica has space for the old and the new cluster, so none would follow the upgraded primary"
         if reinitializesManually {
-            cluster.addFinding(.notice, "\(fact). Run patronictl reinit on one replica after the upgrade")
+            clusterReport.addFinding(.notice, "\(fact). Run patronictl reinit on one replica after the upgrade")
         } else {
-            cluster.addFinding(.obstacle, "\(fact). Free space on one replica, or use --manual-reinit")
+            clusterReport.addFinding(.obstacle, "\(fact). Free space on one replica, or use --manual-reinit")
         }
     }
 
@@ -73,10 +73,10 @@ struct UpgradeCheck {
     /// cannot follow the new version.
     private mutating func checkReceivers(_ view: ClusterView) {
         let names = Set(view.cluster.members.map(\.name.text))
-        for (name, report) in members {
-            let others = Set(report.receivers).subtracting(names).sorted()
+        for (name, report) in memberReports {
+            let others = Set(report.replicationClientNames).subtracting(names).sorted()
             if others.isEmpty { continue }
-            cluster.addFinding(
+            clusterReport.addFinding(
                 .notice,
                 "\(others.joined(separator: ", ")) stream\(others.count == 1 ? "s" : "") from \(name) and is no member. "
                     + "A standby cluster has to be upgraded after this one, and copied anew")
@@ -105,7 +105,7 @@ struct UpgradeCheck {
     /// The report as text. Obstacles are marked so that they stand out in a long list.
     var lines: [String] {
         var lines: [String] = []
-        for (name, report) in [("cluster", cluster)] + members.map({ ($0.name.text, $0.report) }) {
+        for (name, report) in [("cluster", clusterReport)] + memberReports.map({ ($0.name.text, $0.report) }) {
             for finding in report.findings {
                 let mark = finding.severity == .obstacle ? "NO" : finding.severity.rawValue
                 lines.append("\(name)  \(mark.padded(max(6, mark.count))) \(finding.text)")
@@ -115,7 +115,7 @@ struct UpgradeCheck {
             return lines + ["", "The upgrade cannot begin: see the lines marked NO. Nothing has changed."]
         }
         var downtime = estimatedDowntime.map { "\($0.wholeSeconds) s" } ?? "unknown"
-        if awaitsReplica { downtime += ", plus the time of a full base backup" }
+        if commitsWillWaitForReplica { downtime += ", plus the time of a full base backup" }
         return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Estimated write downtime: \(downtime)."]
     }
 }

@@ -60,13 +60,13 @@ struct UpgradeCommand: ControlCommand {
             guard let last else { throw .failed("there has been no upgrade") }
             if last.isInProgress { return try await monitor.follow(last) }
             if last.step == .done {
-                session.terminal.echo("Upgrade to PostgreSQL \(last.version): done")
+                session.terminal.echo("Upgrade to PostgreSQL \(last.targetVersion): done")
                 return monitor.printAdvice(last)
             }
         } else if let last, last.isInProgress, !check {
-            throw .failed("the upgrade to PostgreSQL \(last.version) is under way: --continue watches it")
+            throw .failed("the upgrade to PostgreSQL \(last.targetVersion) is under way: --continue watches it")
         }
-        guard let version = version ?? last?.version else { throw .failed("name the new major version, such as 17") }
+        guard let version = version ?? last?.targetVersion else { throw .failed("name the new major version, such as 17") }
         let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
         session.terminal.echo(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
@@ -88,9 +88,9 @@ struct UpgradeCommand: ControlCommand {
         _ plan: MajorUpgrade?, _ monitor: UpgradeMonitor, _ session: ControlSession
     ) async throws(ControlError) {
         guard let plan, plan.isInProgress else { throw .failed("no upgrade is under way") }
-        if plan.isOpen {
+        if plan.isCommitted {
             throw .failed(
-                "PostgreSQL \(plan.version) has taken over, and may have taken writes: there is no way back any more")
+                "PostgreSQL \(plan.targetVersion) has taken over, and may have taken writes: there is no way back any more")
         }
         try await monitor.write(plan.advanced(to: .cancelled), over: plan)
         session.terminal.echo("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")

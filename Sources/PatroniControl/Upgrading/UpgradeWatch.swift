@@ -23,7 +23,7 @@ struct UpgradeMonitor {
         "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
 
     func plan() async throws(ControlError) -> MajorUpgrade? {
-        do throws(DCSError) { return try await dcs.readNewest(by: session.deadline()).upgrade } catch {
+        do throws(DCSError) { return try await dcs.readLatestCluster(by: session.deadline()).upgrade } catch {
             throw .failed(error.explanation)
         }
     }
@@ -44,13 +44,13 @@ struct UpgradeMonitor {
         var leaderSeen = session.time.now
         while true {
             // The DCS might be unreachable for a while.
-            if let cluster = try? await dcs.readNewest(by: session.deadline()) {
+            if let cluster = try? await dcs.readLatestCluster(by: session.deadline()) {
                 guard let plan = cluster.upgrade else { throw .failed("the plan has been removed from the DCS") }
                 if plan.text != printed?.text {
                     session.terminal.echo("\(LocalTime.timeOfDay(session.now))  \(plan.text)")
                     printed = (plan.text, session.time.now)
                 }
-                if cluster.leader != nil || !plan.isOpen { leaderSeen = session.time.now }
+                if cluster.leader != nil || !plan.isCommitted { leaderSeen = session.time.now }
                 if session.time.now - leaderSeen > Self.leaderTimeout { throw .failed(Self.noLeaderMessage) }
                 downtime.observe(plan, at: session.time.now)
                 if downtime.isOngoing, !plan.blocksWrites, await acceptsWrites(cluster),
@@ -76,7 +76,7 @@ struct UpgradeMonitor {
         if !hasWrites { throw .failed("writes have not resumed. Run patronictl why") }
         if plan.step != .done { throw .failed("the cluster keeps its old version") }
         session.terminal.echo(
-            "The primary is running PostgreSQL \(plan.version). Check with patronictl list that every replica is streaming."
+            "The primary is running PostgreSQL \(plan.targetVersion). Check with patronictl list that every replica is streaming."
         )
     }
 
@@ -88,7 +88,7 @@ struct UpgradeMonitor {
     /// an abort, and commits can wait for a standby.
     private func acceptsWrites(_ cluster: Cluster) async -> Bool {
         guard let leader = cluster.leaderMember, leader.isRunning else { return false }
-        switch WriteReport(json: await session.page("writes", of: leader, within: .seconds(6)))?.outcome {
+        switch WriteReport(json: await session.fetchJSON("writes", from: leader, within: .seconds(6)))?.outcome {
         case .written, .readOnly, .loginRefused: return true
         case .unconfirmed, .refused, .timedOut, nil: return false
         }

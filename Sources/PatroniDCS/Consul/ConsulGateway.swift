@@ -72,18 +72,18 @@ actor ConsulGateway: DCSGateway {
 
     /// Sends a request once, without retries.
     func sendOnce(_ call: ConsulRequest, by deadline: Moment) async throws(RequestFailure) -> ConsulResponse {
-        let answer: HTTPClientResponse
-        do throws(HTTPFailure) { answer = try await http.send(request(call), by: deadline) } catch {
+        let response: HTTPClientResponse
+        do throws(HTTPFailure) { response = try await http.send(request(call), by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
         let result = ConsulResponse(
-            status: answer.status, body: answer.body, index: answer.header("X-Consul-Index").flatMap { Int64($0) })
-        let message = "consul \(settings.endpoint): status \(answer.status) \(result.text)"
-        switch answer.status {
+            status: response.status, body: response.body, index: response.header("X-Consul-Index").flatMap { Int64($0) })
+        let message = "consul \(settings.endpoint): status \(response.status) \(result.text)"
+        switch response.status {
         case 200, 404, 409: return result
         // The session TTL is too short. The caller parses the minimum TTL from this response.
         case 500 where result.text.contains("Invalid Session TTL"): return result
-        case 401, 403: throw .refused(accessDenied("status \(answer.status) \(result.text)"))
+        case 401, 403: throw .refused(accessDenied("status \(response.status) \(result.text)"))
         case 400, 405, 413: throw .refused(DCSError(.protocolViolation, message))
         default:
             let failure = DCSError(.unavailable, message)

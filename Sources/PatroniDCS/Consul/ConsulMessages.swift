@@ -75,12 +75,12 @@ enum ConsulTransactionResult: Sendable {
     /// The keys of a session cannot be locked for a short time after the session ends.
     case lockDelay
 
-    init(_ answer: ConsulResponse) {
-        if answer.status == 200 {
-            self = .done((answer.json["Results"]?.array ?? []).compactMap { $0["KV"].flatMap(ConsulKey.init) })
+    init(_ response: ConsulResponse) {
+        if response.status == 200 {
+            self = .done((response.json["Results"]?.array ?? []).compactMap { $0["KV"].flatMap(ConsulKey.init) })
             return
         }
-        let reasons = (answer.json["Errors"]?.array ?? []).compactMap { $0["What"]?.string }
+        let reasons = (response.json["Errors"]?.array ?? []).compactMap { $0["What"]?.string }
         func hasError(_ text: String) -> Bool { reasons.contains { $0.contains(text) } }
         if let reason = reasons.first(where: { $0.contains("Permission denied") || $0.contains("ACL not found") }) {
             self = .denied(reason)

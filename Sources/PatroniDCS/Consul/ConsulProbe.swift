@@ -15,9 +15,9 @@ extension DCSProbe {
     ) async -> Bool? {
         guard case .consul(let settings) = configuration.dcs else { return nil }
         guard let gateway = try? ConsulGateway(settings, time: time, logger: .silent) else { return nil }
-        let answer = try? await gateway.call(
+        let response = try? await gateway.call(
             ConsulRequest(path: "agent/self"), by: min(deadline, time.now + .seconds(3)))
         await gateway.close()
-        return answer?.json["DebugConfig"]?["LeaveOnTerm"]?.bool
+        return response?.json["DebugConfig"]?["LeaveOnTerm"]?.bool
     }
 }

@@ -12,8 +12,8 @@ import Synchronization
 
 /// Uses the same Consul keys and locks as Patroni.
 final class ConsulServer: KeyServer {
-    let kind = "consul"
-    let abilities = DCSCapabilities.transactions
+    let dcsType = "consul"
+    let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
     /// Constant, because this backend does not track the leader of its servers.
     let term = 0
@@ -45,7 +45,7 @@ final class ConsulServer: KeyServer {
     }
 
     /// Always zero, because the Consul agent chooses the server.
-    var generation: Int { get async { 0 } }
+    var serverSwitchCount: Int { get async { 0 } }
 
     /// The key's path without the leading slash (DCS-111).
     private func fullPath(_ key: String) -> String { String(path.absolute(key).dropFirst()) }
@@ -65,14 +65,14 @@ final class ConsulServer: KeyServer {
                 "Name": .string(sessionName), "Checks": .array(checks.map(JSON.string)), "LockDelay": "0.001s",
                 "Behavior": "delete", "TTL": .string("\(sessionTTL.inNanoseconds / 1_000_000)ms"),
             ]
-            let answer = try await gateway.call(
+            let response = try await gateway.call(
                 ConsulRequest(method: .put, path: "session/create", body: body), isUrgent: isUrgent, by: deadline)
-            if let id = answer.json["ID"]?.string {
+            if let id = response.json["ID"]?.string {
                 service?.setSessionTTL(sessionTTL)
                 return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
             }
-            guard let minimum = Self.minimumSessionTTL(in: answer.text), minimum > sessionTTL else {
-                throw DCSError(.protocolViolation, "consul: no session: \(answer.text)")
+            guard let minimum = Self.minimumSessionTTL(in: response.text), minimum > sessionTTL else {
+                throw DCSError(.protocolViolation, "consul: no session: \(response.text)")
             }
             logger.warning(
                 "consul keeps every session for at least \(minimum): a primary that dies is replaced after up to \(minimum * 2)"
@@ -91,11 +91,11 @@ final class ConsulServer: KeyServer {
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
-        let answer = try await gateway.call(
+        let response = try await gateway.call(
             ConsulRequest(method: .put, path: "session/renew/\(id)"), isUrgent: isUrgent, by: deadline)
-        guard answer.status == 200, let session = answer.json.array?.first else { return nil }
+        guard response.status == 200, let session = response.json.array?.first else { return nil }
         guard let sessionTTL = session["TTL"]?.string.flatMap(GoDuration.parse) else {
-            throw DCSError(.protocolViolation, "consul: a session without a ttl: \(answer.text)")
+            throw DCSError(.protocolViolation, "consul: a session without a ttl: \(response.text)")
         }
         service?.verifyRegistration()
         return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
@@ -115,22 +115,22 @@ final class ConsulServer: KeyServer {
         return call
     }
 
-    private func snapshot(in answer: ConsulResponse) throws(DCSError) -> KeySnapshot {
-        guard let index = answer.index else {
+    private func snapshot(in response: ConsulResponse) throws(DCSError) -> KeySnapshot {
+        guard let index = response.index else {
             throw DCSError(.protocolViolation, "consul: an answer without an index")
         }
         var keys: [String: StoredKey] = [:]
-        for entry in answer.status == 404 ? [] : answer.json.array ?? [] {
+        for entry in response.status == 404 ? [] : response.json.array ?? [] {
             guard let key = ConsulKey(entry), let name = path.relative("/" + key.path) else { continue }
             keys[name] = key.entry.stored
         }
         return KeySnapshot(keys: keys, revision: index)
     }
 
-    private func find(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
+    private func readKey(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
         let call = ConsulRequest(path: "kv/" + fullPath(key).urlEscaped(), query: ["consistent=1"])
-        let answer = try await gateway.call(call, isUrgent: isUrgent, by: deadline)
-        return answer.json.array?.first.flatMap(ConsulKey.init)?.entry
+        let response = try await gateway.call(call, isUrgent: isUrgent, by: deadline)
+        return response.json.array?.first.flatMap(ConsulKey.init)?.entry
     }
 
     // MARK: Writing
@@ -143,19 +143,19 @@ final class ConsulServer: KeyServer {
             // Consul can compare only versions. The value is therefore compared here, and the transaction checks the
             // version.
             if case .value(let value) = condition {
-                let found = try await find(write.key, isUrgent, deadline)
+                let found = try await readKey(write.key, isUrgent, deadline)
                 guard let found, found.stored.value == value else {
                     return .refused(found, wasRepeated: wasRepeated)
                 }
                 condition = .version(found.stored.version)
             }
             guard let check = self.condition(condition, write.key) else {
-                return .refused(try await find(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
+                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
             }
             let operations = check + write.operations.flatMap { self.operations($0, takesLocks) }
-            let answer = try await transaction(operations, isUrgent, deadline)
-            wasRepeated = wasRepeated || answer.wasRepeated
-            switch ConsulTransactionResult(answer.value) {
+            let response = try await transaction(operations, isUrgent, deadline)
+            wasRepeated = wasRepeated || response.wasRepeated
+            switch ConsulTransactionResult(response.value) {
             case .done(let keys):
                 let written = try await keys + unlock(keys, write, isUrgent, deadline)
                 updateService(write)
@@ -172,7 +172,7 @@ final class ConsulServer: KeyServer {
             // The key might have changed since its value was compared, so compare it again.
             case .refused where write.condition.isValue && time.now < deadline: continue
             case .refused, .locked, .lockDelay:
-                return .refused(try await find(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
+                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
             }
         }
     }
@@ -242,14 +242,14 @@ final class ConsulServer: KeyServer {
         guard take(.created), take(.state(known)) else { return }
         while !Task.isCancelled {
             let call = await readRequest(gateway.settings.consistency, after: known.revision)
-            let answer: ConsulResponse
+            let response: ConsulResponse
             do throws(RequestFailure) {
                 // Consul adds up to one sixteenth of the wait time as jitter.
-                answer = try await gateway.sendOnce(call, by: time.now + Self.watchTimeout * 17 / 16 + .seconds(3))
+                response = try await gateway.sendOnce(call, by: time.now + Self.watchTimeout * 17 / 16 + .seconds(3))
             } catch {
                 throw error.failure
             }
-            let next = try snapshot(in: answer)
+            let next = try snapshot(in: response)
             if next.revision < known.revision {
                 _ = take(.ended(reason: "its index went back", isCompacted: true))
                 return
@@ -261,7 +261,7 @@ final class ConsulServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) async {}
+    func applyTimings(_ timings: DCSTimings) async {}
 
     func close() async {
         await service?.close()

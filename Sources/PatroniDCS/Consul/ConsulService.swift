@@ -14,8 +14,8 @@ import Synchronization
 final class ConsulService: Sendable {
     private struct State {
         /// The last value written to the member key.
-        var member: String?
-        var validity = Duration.seconds(15)
+        var memberKeyValue: String?
+        var sessionTTL = Duration.seconds(15)
         /// The service as registered in Consul, or nil if that is unknown.
         var entry: ConsulServiceEntry?
         var isReconciling = false
@@ -37,10 +37,10 @@ final class ConsulService: Sendable {
         self.logger = logger
     }
 
-    func setSessionTTL(_ validity: Duration) { state.withLock { $0.validity = validity } }
+    func setSessionTTL(_ validity: Duration) { state.withLock { $0.sessionTTL = validity } }
 
     func update(_ member: String) {
-        state.withLock { $0.member = member }
+        state.withLock { $0.memberKeyValue = member }
         startReconciling()
     }
 
@@ -62,9 +62,9 @@ final class ConsulService: Sendable {
         guard let id else { return }
         Task {
             let call = ConsulRequest(path: "agent/service/\(id.urlEscaped())")
-            let answer = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
+            let response = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
             // A Consul agent that lacks this endpoint also returns 404.
-            if let answer, answer.status == 404, answer.text.contains("unknown service") {
+            if let response, response.status == 404, response.text.contains("unknown service") {
                 logger.info("consul: the agent has lost the service \(id), it is registered again")
                 state.withLock { $0.entry = nil }
             }
@@ -96,9 +96,9 @@ final class ConsulService: Sendable {
             // The decision is made under the lock, so that no change is missed between the last comparison and the end
             // of the task.
             let desired: ConsulServiceEntry? = state.withLock { state in
-                let published = state.member.map { Member(name: member, stored: $0) }
+                let published = state.memberKeyValue.map { Member(name: member, stored: $0) }
                 let desired = published.flatMap {
-                    ConsulServiceEntry($0, scope: scope, settings, validity: state.validity, known: state.entry)
+                    ConsulServiceEntry($0, scope: scope, settings, validity: state.sessionTTL, known: state.entry)
                 }
                 if let desired, desired != state.entry, !(state.isClosed && failures > 0) { return desired }
                 state.isReconciling = false
@@ -106,9 +106,9 @@ final class ConsulService: Sendable {
             }
             guard let desired else { return }
             do throws(DCSError) {
-                let answer = try await gateway.call(desired.request, isUrgent: false, by: time.now + .seconds(10))
-                guard answer.status == 200 || !desired.isRegistered else {
-                    throw DCSError(.protocolViolation, "status \(answer.status) \(answer.text)")
+                let response = try await gateway.call(desired.request, isUrgent: false, by: time.now + .seconds(10))
+                guard response.status == 200 || !desired.isRegistered else {
+                    throw DCSError(.protocolViolation, "status \(response.status) \(response.text)")
                 }
                 state.withLock { $0.entry = desired }
                 failures = 0

@@ -11,8 +11,8 @@ import SystemPackage
 
 /// Keeps keys and sessions in a file. All blocking work runs on this actor's dedicated thread.
 actor EmbeddedBackend: KeyBackend {
-    nonisolated let kind = "embedded"
-    nonisolated let abilities: DCSCapabilities = .transactions
+    nonisolated let dcsType = "embedded"
+    nonisolated let capabilities: DCSCapabilities = .transactions
     nonisolated let changes: AsyncStream<DCSChange>
     nonisolated let time: any TimeSource
     private nonisolated let executor = ThreadExecutor()
@@ -106,7 +106,7 @@ actor EmbeddedBackend: KeyBackend {
     /// Acquires or renews the leader lock. The only difference is that a leader race takes a free lock and a renewal
     /// does not.
     private nonisolated func claimLeaderKey(
-        _ name: String, _ claim: LeaderClaim, by deadline: Moment
+        _ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment
     ) async -> LeaderLockResponse {
         await performClaim(deadline) { me, db throws(SQLiteError) in
             let holder = try me.readKey(ClusterKey.leader, db)
@@ -145,7 +145,7 @@ actor EmbeddedBackend: KeyBackend {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) { session.use(timings, keepsSession: true) }
+    func applyTimings(_ timings: DCSTimings) { session.use(timings, keepsSession: true) }
 
     func close() {
         watcher?.cancel()

@@ -55,11 +55,11 @@ actor Etcd2Gateway: EtcdClient {
     func call(
         _ call: Etcd2Request, isUrgent: Bool = true, by deadline: Moment
     ) async throws(DCSError) -> RetriedResponse<Etcd2Response> {
-        let answer = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
+        let response = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
             try await sendOnce(call, at: host, by: end)
         }
         refreshMembersIfDue()
-        return answer
+        return response
     }
 
     func members(by deadline: Moment) async -> JSON? {
@@ -74,15 +74,15 @@ actor Etcd2Gateway: EtcdClient {
     private func sendOnce(_ call: Etcd2Request, at host: String, by deadline: Moment) async throws(RequestFailure)
         -> Etcd2Response
     {
-        let answer: HTTPClientResponse
-        do throws(HTTPFailure) { answer = try await http.send(request(call, host), by: deadline) } catch {
+        let response: HTTPClientResponse
+        do throws(HTTPFailure) { response = try await http.send(request(call, host), by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
-        let json = answer.json ?? .null
-        let index = answer.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
+        let json = response.json ?? .null
+        let index = response.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
         let result = Etcd2Response(json: json, index: index)
-        let message = "etcd \(host): status \(answer.status) \(answer.text.prefix(100).split(separator: "\n").first ?? "")"
-        switch (answer.status, result.errorCode) {
+        let message = "etcd \(host): status \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
+        switch (response.status, result.errorCode) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
         case (401, _), (_, 110?):
             throw .refused(DCSError(.denied, "\(message): check etcd.username and etcd.password"))

@@ -14,11 +14,11 @@ import Synchronization
 /// and it is valid as long as all keys written under it are renewed in time. The API has no transactions either, so
 /// related keys are written sequentially.
 final class Etcd2Server: KeyServer {
-    let kind = "etcd"
+    let dcsType = "etcd"
     let supportsCacheValidation = false
     /// Constant, because this backend does not track the leader of its servers.
     let term = 0
-    let abilities: DCSCapabilities = []
+    let capabilities: DCSCapabilities = []
     let gateway: Etcd2Gateway
     private let path: ClusterPath
     private let time: any TimeSource
@@ -30,11 +30,11 @@ final class Etcd2Server: KeyServer {
         /// The keys written under the session, with their values.
         var keys: [String: String] = [:]
         /// The number of sessions created so far.
-        var count = 0
+        var createdCount = 0
 
         mutating func begin(_ ttl: Duration) -> String {
-            self = Session(id: "session \(count + 1)", ttl: ttl, count: count + 1)
-            return "session \(count)"
+            self = Session(id: "session \(createdCount + 1)", ttl: ttl, createdCount: createdCount + 1)
+            return "session \(createdCount)"
         }
     }
 
@@ -49,7 +49,7 @@ final class Etcd2Server: KeyServer {
         self.time = time
     }
 
-    var generation: Int { get async { await gateway.generation } }
+    var serverSwitchCount: Int { get async { await gateway.serverSwitchCount } }
 
     /// Returns the request path of a key, as in `/v2/keys/service/demo/leader`. The empty key selects the cluster
     /// directory.
@@ -79,11 +79,11 @@ final class Etcd2Server: KeyServer {
             // Only the value of the leader key is compared. No other member writes this member's key, and its value
             // might be changing concurrently.
             if key == ClusterKey.leader { fields.append(("prevValue", value)) }
-            let answer = try await gateway.call(
+            let response = try await gateway.call(
                 Etcd2Request(method: .put, path: requestPath(key), fields: fields), isUrgent: isUrgent, by: deadline)
             let isAlive = state.withLock { session in
                 // An error is ignored if a concurrent call in this process has released or rewritten the key.
-                guard session.id == id, session.keys[key] == value, answer.errorCode != nil else { return session.id == id }
+                guard session.id == id, session.keys[key] == value, response.errorCode != nil else { return session.id == id }
                 session.id = nil
                 return false
             }
@@ -98,10 +98,10 @@ final class Etcd2Server: KeyServer {
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
         var fields = [(name: "recursive", value: "true")]
         if isNewest { fields.append(("quorum", "true")) }
-        let answer = try await gateway.call(
+        let response = try await gateway.call(
             Etcd2Request(path: requestPath(""), fields: fields), isUrgent: isUrgent, by: deadline)
         var keys: [String: StoredKey] = [:]
-        var directories = answer.isMissing ? [] : [answer.json["node"]].compactMap(\.self)
+        var directories = response.isMissing ? [] : [response.json["node"]].compactMap(\.self)
         while let node = directories.popLast() {
             if node["dir"]?.bool == true {
                 directories += node["nodes"]?.array ?? []
@@ -109,7 +109,7 @@ final class Etcd2Server: KeyServer {
                 keys[key] = found.stored
             }
         }
-        return KeySnapshot(keys: keys, revision: answer.index)
+        return KeySnapshot(keys: keys, revision: response.index)
     }
 
     /// Parses a key. A key with a TTL is treated as attached to this client's session if it has the value that this
@@ -147,17 +147,17 @@ final class Etcd2Server: KeyServer {
         var hasChanged = false
         let condition = try await condition(write, isUrgent, deadline)
         for operation in isDeletion ? others + decisive : decisive + others {
-            if case .put(_, _, let wanted?) = operation, wanted != session.id { return .sessionLost }
+            if case .put(_, _, let desired?) = operation, desired != session.id { return .sessionLost }
             let condition = isConditional(operation) ? condition : []
-            let answer = try await gateway.call(call(operation, condition), isUrgent: isUrgent, by: deadline)
-            if answer.errorCode != nil {
+            let response = try await gateway.call(call(operation, condition), isUrgent: isUrgent, by: deadline)
+            if response.errorCode != nil {
                 // A missing key counts as deleted, unless the deletion has a condition.
-                if condition.isEmpty, answer.isMissing { continue }
-                return .refused(try await find(write.key, isUrgent, deadline), wasRepeated: answer.wasRepeated)
+                if condition.isEmpty, response.isMissing { continue }
+                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: response.wasRepeated)
             }
             recordInSession(operation)
             hasChanged = true
-            revision = max(revision, answer.json["node"]?["modifiedIndex"]?.int ?? answer.index)
+            revision = max(revision, response.json["node"]?["modifiedIndex"]?.int ?? response.index)
         }
         return .done(revision: revision, hasChanged: hasChanged)
     }
@@ -197,7 +197,7 @@ final class Etcd2Server: KeyServer {
     private func recordInSession(_ operation: KeyWrite.Operation) {
         state.withLock { session in
             switch operation {
-            case .put(let key, let value, let wanted): session.keys[key] = wanted == nil ? nil : value
+            case .put(let key, let value, let desired): session.keys[key] = desired == nil ? nil : value
             case .delete(let key): session.keys[key] = nil
             case .deleteAll: session.keys = [:]
             }
@@ -209,7 +209,7 @@ final class Etcd2Server: KeyServer {
         return try await gateway.call(call, isUrgent: isUrgent, by: deadline).json["node"]
     }
 
-    private func find(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
+    private func readKey(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
         try await node(key, isUrgent, deadline).flatMap(self.parseKey)?.found
     }
 
@@ -225,26 +225,26 @@ final class Etcd2Server: KeyServer {
             let call = Etcd2Request(
                 path: requestPath(""), fields: [("recursive", "true"), ("wait", "true"), ("waitIndex", String(next))])
             let sentAt = time.now
-            let answer: Etcd2Response
+            let response: Etcd2Response
             do throws(RequestFailure) {
-                answer = try await gateway.sendOnce(call, offset: attempt, by: sentAt + Self.watchTimeout)
+                response = try await gateway.sendOnce(call, offset: attempt, by: sentAt + Self.watchTimeout)
             } catch {
                 // A full timeout means that nothing changed. A server that is down closes the connection sooner.
                 guard time.now - sentAt >= Self.watchTimeout, take(.progress) else { throw error.failure }
                 continue
             }
             // etcd keeps only the last 1000 events, and other clients have written more than that.
-            if answer.errorCode == 401 {
+            if response.errorCode == 401 {
                 _ = take(.ended(reason: "its history does not reach back", isCompacted: true))
                 return
             }
-            guard let node = answer.json["node"], node["dir"]?.bool != true, let (key, found) = parseKey(node),
+            guard let node = response.json["node"], node["dir"]?.bool != true, let (key, found) = parseKey(node),
                 let modified = node["modifiedIndex"]?.int
             else {
                 _ = take(.ended(reason: "the cluster's folder has changed", isCompacted: true))
                 return
             }
-            let isGone = ["delete", "expire", "compareAndDelete"].contains(answer.json["action"]?.string)
+            let isGone = ["delete", "expire", "compareAndDelete"].contains(response.json["action"]?.string)
             guard take(.events([KeyEvent(key, modified, isGone ? nil : found.stored)])) else { return }
             next = modified + 1
         }
@@ -252,6 +252,6 @@ final class Etcd2Server: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) async {}
+    func applyTimings(_ timings: DCSTimings) async {}
     func close() async { await gateway.close() }
 }

@@ -12,14 +12,14 @@ struct EtcdDiscovery: Sendable {
 
     let domain: ServiceDomain
     let time: any TimeSource
-    private let find: Resolver
+    private let resolver: Resolver
     /// Whether a lookup is needed. That is the case initially and whenever no server has responded (DCS-077).
-    var isDue = true
+    var isLookupDue = true
 
     /// Fails if the configuration specifies no domain.
-    init?(_ settings: Etcd3Settings, time: any TimeSource, find: @escaping Resolver = { ServiceRecord.find($0) }) {
+    init?(_ settings: Etcd3Settings, time: any TimeSource, resolver: @escaping Resolver = { ServiceRecord.find($0) }) {
         guard let domain = settings.discovery else { return nil }
-        (self.domain, self.time, self.find) = (domain, time, find)
+        (self.domain, self.time, self.resolver) = (domain, time, resolver)
     }
 
     /// The error to report when no server is known.
@@ -38,7 +38,7 @@ struct EtcdDiscovery: Sendable {
         for service in Self.services where time.now < deadline {
             let suffix = domain.suffix.map { "-\($0)" } ?? ""
             let name = "_\(service)\(suffix)._tcp.\(domain.name)"
-            let records = await offPool(by: deadline, time: time) { [find] in find(name) } ?? []
+            let records = await offPool(by: deadline, time: time) { [resolver] in resolver(name) } ?? []
             let scheme = service.hasSuffix("-ssl") ? "https" : "http"
             let found = records.map { "\(scheme)://\(Endpoint(host: $0.host, port: $0.port))" }
             let addresses = service.contains("-server") ? await clientAddresses(from: found, by: deadline) : found
@@ -55,9 +55,9 @@ struct EtcdDiscovery: Sendable {
         guard !peers.isEmpty, let http = try? HTTPTransport(tls: tls, time: time) else { return [] }
         var addresses: [String] = []
         for peer in peers where addresses.isEmpty {
-            let answer = try? await http.send(
+            let response = try? await http.send(
                 HTTPRequest(.get, "\(peer)/members"), by: min(deadline, time.now + .seconds(2)))
-            addresses = EtcdHosts.clientAddresses(answer?.json)
+            addresses = EtcdHosts.clientAddresses(response?.json)
         }
         await http.shutdown()
         return addresses

@@ -56,10 +56,10 @@ actor EtcdGateway: EtcdClient {
         http = try HTTPTransport(tls: settings.tls, time: time, logger: logger)
         hosts = EtcdHosts(
             settings, startingAt: seed, discovery: discovery ?? EtcdDiscovery(settings, time: time))
-        hosts.announcementLifetime = .seconds(300)
+        hosts.memberListLifetime = .seconds(300)
     }
 
-    func use(_ timings: DCSTimings) { hosts.announcementLifetime = timings.ttl * 10 }
+    func use(_ timings: DCSTimings) { hosts.memberListLifetime = timings.ttl * 10 }
     func close() async { await http.shutdown() }
 
     // MARK: Requests
@@ -70,7 +70,7 @@ actor EtcdGateway: EtcdClient {
     ) async throws(DCSError) -> RetriedResponse<EtcdResponse> {
         var mayRenewToken = true
         if path == "lease/grant" { isMembershipVerified = false }
-        let answer = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
+        let response = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
             switch try await attempt(host, path, body, by: end) {
             case .success(let json): return EtcdResponse(json: json)
             case .failure(let refusal) where refusal.isLeaseLost: return EtcdResponse(json: .null, isLeaseLost: true)
@@ -81,7 +81,7 @@ actor EtcdGateway: EtcdClient {
             }
         }
         refreshMembersIfDue()
-        return answer
+        return response
     }
 
     /// Opens a streaming response from the server `offset` positions after the current one.
@@ -126,14 +126,14 @@ actor EtcdGateway: EtcdClient {
         let result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
         guard case .success(let json) = result, let header = EtcdHeader(json["header"] ?? json["result"]?["header"])
         else { return result }
-        if let newestHeader, newestHeader.cluster == header.cluster, header.term < newestHeader.term {
+        if let newestHeader, newestHeader.clusterID == header.clusterID, header.term < newestHeader.term {
             hasSeenOldTerm = true
             throw .unknown(
                 DCSError(
                     .unavailable,
                     "etcd3 \(host): its raft term \(header.term) is older than \(newestHeader.term), it is cut off"))
         }
-        if let newestHeader, newestHeader.cluster != header.cluster || newestHeader.term != header.term { term += 1 }
+        if let newestHeader, newestHeader.clusterID != header.clusterID || newestHeader.term != header.term { term += 1 }
         (newestHeader, hasSeenOldTerm) = (header, false)
         return result
     }
@@ -196,32 +196,32 @@ actor EtcdGateway: EtcdClient {
     private func post(
         _ request: HTTPRequest, _ host: String, by deadline: Moment
     ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
-        let answer: HTTPClientResponse
-        do throws(HTTPFailure) { answer = try await http.send(request, by: deadline) } catch {
+        let response: HTTPClientResponse
+        do throws(HTTPFailure) { response = try await http.send(request, by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
-        let json = answer.json
-        if let json, answer.status == 200, json["error"] == nil { return .success(json) }
+        let json = response.json
+        if let json, response.status == 200, json["error"] == nil { return .success(json) }
         if let refusal = json.flatMap(EtcdAPIError.init) {
             if let problem = refusal.retryableFailure(host) { throw problem }
             return .failure(refusal)
         }
-        let text = answer.text.prefix(100).split(separator: "\n").first ?? ""
-        let failure = DCSError(.unavailable, "etcd3 \(host): status \(answer.status) \(text)")
+        let text = response.text.prefix(100).split(separator: "\n").first ?? ""
+        let failure = DCSError(.unavailable, "etcd3 \(host): status \(response.status) \(text)")
         // This is not an etcd response. It comes from a proxy, or from a server with another API prefix.
-        guard answer.status == 404 else { throw .unknown(failure) }
+        guard response.status == 404 else { throw .unknown(failure) }
         apiPrefix = nil
         throw .notApplied(failure)
     }
 
     private func findPrefix(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
-        let answer: HTTPClientResponse
+        let response: HTTPClientResponse
         do throws(HTTPFailure) {
-            answer = try await http.send(HTTPRequest(.get, "\(host)/version"), by: deadline)
+            response = try await http.send(HTTPRequest(.get, "\(host)/version"), by: deadline)
         } catch {
             throw .notApplied(DCSError(.unreachable, "etcd3 \(error)"))
         }
-        let json = answer.json
+        let json = response.json
         // Use the cluster version, which is that of the oldest server. It is "not_decided" shortly after startup.
         if let text = json?["etcdcluster"]?.string ?? json?["etcdserver"]?.string,
             let prefix = Self.prefix(forVersion: text)

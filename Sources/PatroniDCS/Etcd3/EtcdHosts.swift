@@ -8,27 +8,27 @@ import PatroniSupport
 /// The base URLs of the servers, and the one currently in use.
 struct EtcdHosts: Sendable {
     /// The URLs from the configuration or from DNS discovery.
-    private(set) var configured: [String]
+    private(set) var configuredURLs: [String]
     /// The addresses to try, in this order.
     private(set) var urls: [String]
     private(set) var current: String
     /// The number of times that ``current`` has changed. Watch streams reconnect when it changes.
-    private(set) var generation = 0
+    private(set) var serverSwitchCount = 0
     private let startIndex: Int
     /// The DNS discovery, if the configuration specifies a domain.
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
-    private var announcedAt: Moment?
+    private var memberListRefreshedAt: Moment?
     /// How long the addresses advertised by the servers remain valid. If nil, they are valid for as long as the current
     /// server responds.
-    var announcementLifetime: Duration?
+    var memberListLifetime: Duration?
 
     init(_ settings: Etcd3Settings, startingAt startIndex: Int, discovery: EtcdDiscovery? = nil) {
         self.discovery = discovery
-        usesFixedList = settings.usesFixedList
+        usesFixedList = settings.usesOnlyConfiguredEndpoints
         let scheme = settings.usesTLS ? "https" : "http"
-        configured = settings.endpoints.map { "\(scheme)://\($0)" }.unique
-        urls = configured
+        configuredURLs = settings.endpoints.map { "\(scheme)://\($0)" }.unique
+        urls = configuredURLs
         self.startIndex = startIndex
         current = ""
         selectInitialServer()
@@ -36,16 +36,16 @@ struct EtcdHosts: Sendable {
 
     /// Members start with different servers, so that they do not all depend on the first one.
     private mutating func selectInitialServer() {
-        if !configured.isEmpty { current = configured[abs(startIndex % configured.count)] }
+        if !configuredURLs.isEmpty { current = configuredURLs[abs(startIndex % configuredURLs.count)] }
     }
 
     /// Replaces the configured addresses with those from DNS. The configured ones might belong to another cluster and
     /// are used only if DNS returns none.
     mutating func useDiscovered(_ addresses: [String]) {
         if addresses.isEmpty { return }
-        let announced = urls.filter { !configured.contains($0) }
-        configured = addresses.unique
-        urls = (configured + announced).unique
+        let announced = urls.filter { !configuredURLs.contains($0) }
+        configuredURLs = addresses.unique
+        urls = (configuredURLs + announced).unique
         if !urls.contains(current) { selectInitialServer() }
     }
 
@@ -63,18 +63,18 @@ struct EtcdHosts: Sendable {
     }
 
     /// Makes a server that has responded the first one to try.
-    mutating func pin(_ host: String) {
+    mutating func prefer(_ host: String) {
         if host == current { return }
         current = host
-        generation += 1
-        announcedAt = nil
+        serverSwitchCount += 1
+        memberListRefreshedAt = nil
     }
 
     /// Returns true if the member list is due for a refresh (DCS-076), and records that the refresh has started.
     mutating func beginRefreshIfDue(at now: Moment) -> Bool {
         if usesFixedList { return false }
-        if let announcedAt, announcementLifetime.map({ now - announcedAt < $0 }) ?? true { return false }
-        announcedAt = now
+        if let memberListRefreshedAt, memberListLifetime.map({ now - memberListRefreshedAt < $0 }) ?? true { return false }
+        memberListRefreshedAt = now
         return true
     }
 
@@ -90,9 +90,9 @@ struct EtcdHosts: Sendable {
 
     /// Adds the configured addresses again and schedules a DNS lookup, after no server has responded (DCS-077).
     mutating func scheduleRediscovery() {
-        urls = (configured + urls).unique
-        discovery?.isDue = true
-        announcedAt = nil
+        urls = (configuredURLs + urls).unique
+        discovery?.isLookupDue = true
+        memberListRefreshedAt = nil
     }
 
     /// Returns the client URLs in an etcd member list. Learners are omitted, because they do not serve clients.
@@ -112,18 +112,18 @@ protocol EtcdClient: DCSGateway where Server == String {
 extension EtcdClient {
     /// The timeout is divided among attempts in the same way as in Patroni (DCS-081).
     static var attemptsPerServer: [Int] { [3, 2, 1] }
-    var generation: Int { hosts.generation }
+    var serverSwitchCount: Int { hosts.serverSwitchCount }
 
     func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
-        if let discovery = hosts.discovery, discovery.isDue {
-            hosts.discovery?.isDue = false
+        if let discovery = hosts.discovery, discovery.isLookupDue {
+            hosts.discovery?.isLookupDue = false
             hosts.useDiscovered(await discovery.servers(by: deadline))
         }
         if hosts.urls.isEmpty, let discovery = hosts.discovery { throw .notApplied(discovery.failure) }
         return hosts.inOrder
     }
 
-    func prefer(_ host: String) { hosts.pin(host) }
+    func prefer(_ host: String) { hosts.prefer(host) }
     func handleFailedRound() { hosts.scheduleRediscovery() }
 
     /// Refreshes the server addresses in the background if a refresh is due.

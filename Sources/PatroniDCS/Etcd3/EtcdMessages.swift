@@ -96,13 +96,13 @@ struct EtcdKey: Sendable, Hashable {
 
 /// The header that every etcd response includes.
 struct EtcdHeader: Sendable, Hashable {
-    var cluster: String
+    var clusterID: String
     var revision: Int64
     var term: Int64
 
     init?(_ json: JSON?) {
         guard let json, let cluster = json["cluster_id"]?.string else { return nil }
-        self.cluster = cluster
+        self.clusterID = cluster
         revision = json["revision"]?.number64 ?? 0
         term = json["raft_term"]?.number64 ?? 0
     }

@@ -9,13 +9,13 @@ import PatroniSupport
 
 /// The servers of an etcd cluster, accessed through their JSON gateway.
 struct EtcdServer: KeyServer {
-    let kind = "etcd3"
-    let abilities = DCSCapabilities.transactions
+    let dcsType = "etcd3"
+    let capabilities = DCSCapabilities.transactions
     let gateway: EtcdGateway
     let path: ClusterPath
     let logger: Logger
 
-    var generation: Int { get async { await gateway.generation } }
+    var serverSwitchCount: Int { get async { await gateway.serverSwitchCount } }
     var term: Int { get async { await gateway.term } }
     let supportsCacheValidation = true
 
@@ -35,8 +35,8 @@ struct EtcdServer: KeyServer {
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
-        let answer = try await gateway.call("lease/keepalive", ["ID": .string(id)], isUrgent: isUrgent, by: deadline)
-        let result = answer.json["result"]
+        let response = try await gateway.call("lease/keepalive", ["ID": .string(id)], isUrgent: isUrgent, by: deadline)
+        let result = response.json["result"]
         guard let seconds = result?["TTL"]?.number64, seconds > 0 else { return nil }
         return SessionGrant(id: id, validity: .seconds(seconds), revision: EtcdHeader(result?["header"])?.revision)
     }
@@ -72,22 +72,22 @@ struct EtcdServer: KeyServer {
         // One operation without a condition needs no transaction.
         if write.condition == .always, write.operations.count == 1, let only = write.operations.first {
             let isPut = if case .put = only { true } else { false }
-            let answer = try await gateway.call(
+            let response = try await gateway.call(
                 isPut ? "kv/put" : "kv/deleterange", body(only), isUrgent: isUrgent, by: deadline)
-            if answer.isLeaseLost { return .sessionLost }
-            let revision = EtcdHeader(answer.json["header"])?.revision ?? 0
-            return .done(revision: revision, hasChanged: isPut || answer.json["deleted"]?.number64 ?? 0 > 0)
+            if response.isLeaseLost { return .sessionLost }
+            let revision = EtcdHeader(response.json["header"])?.revision ?? 0
+            return .done(revision: revision, hasChanged: isPut || response.json["deleted"]?.number64 ?? 0 > 0)
         }
         let key = path.absolute(write.key)
         let request = EtcdRequest.transaction(
             if: EtcdRequest.compare(key, write.condition), then: write.operations.map(request),
             otherwise: ["request_range": .object(EtcdRequest.key(key))])
-        let answer = try await gateway.call("kv/txn", request, isUrgent: isUrgent, by: deadline)
-        if answer.isLeaseLost { return .sessionLost }
-        let result = EtcdTransactionResult(answer.json)
+        let response = try await gateway.call("kv/txn", request, isUrgent: isUrgent, by: deadline)
+        if response.isLeaseLost { return .sessionLost }
+        let result = EtcdTransactionResult(response.json)
         if result.succeeded { return .done(revision: result.revision, hasChanged: true) }
         let found = result.existingKey.map { ExistingKey($0.stored, creationRevision: $0.creationRevision) }
-        return .refused(found, wasRepeated: answer.wasRepeated)
+        return .refused(found, wasRepeated: response.wasRepeated)
     }
 
     private func body(_ operation: KeyWrite.Operation) -> JSONObject {
@@ -148,6 +148,6 @@ struct EtcdServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) async { await gateway.use(timings) }
+    func applyTimings(_ timings: DCSTimings) async { await gateway.use(timings) }
     func close() async { await gateway.close() }
 }

@@ -17,14 +17,14 @@ enum Kubeconfig {
     /// Returns the connection settings of `context`. If no file defines that context, the first `current-context` is
     /// used.
     static func access(
-        _ files: [(path: FilePath, bytes: [UInt8])], context wanted: String
+        _ files: [(path: FilePath, bytes: [UInt8])], context desired: String
     ) throws(DCSError) -> KubernetesAccess {
         let tree = try merged(files)
         let file = files.map(\.path.string).joined(separator: ":")
-        let names = [wanted, tree["current-context"]?.string].compactMap { $0 }
+        let names = [desired, tree["current-context"]?.string].compactMap { $0 }
         guard let context = names.lazy.compactMap({ entry($0, "context", in: tree) }).first else {
             throw DCSError(
-                .denied, "kubernetes: \(file) has no context '\(wanted)' and no current one: set kubernetes.context")
+                .denied, "kubernetes: \(file) has no context '\(desired)' and no current one: set kubernetes.context")
         }
         guard let cluster = entry(context["cluster"]?.string ?? "", "cluster", in: tree),
             let url = cluster["server"]?.string, let user = entry(context["user"]?.string ?? "", "user", in: tree)

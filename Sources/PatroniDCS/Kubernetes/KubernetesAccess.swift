@@ -41,14 +41,14 @@ struct KubernetesAccess: Sendable {
     /// The name to verify in the certificate when an API server is reached directly by its address.
     var certificateName = "kubernetes.default.svc"
 
-    static let directory: FilePath = "/var/run/secrets/kubernetes.io/serviceaccount"
+    static let serviceAccountDirectory: FilePath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     /// The namespace of the cluster's objects.
     func namespace(_ settings: KubernetesSettings) -> String { settings.namespace ?? namespace ?? "default" }
 
     /// Uses the pod's environment variables and service account files if they exist, and the kubeconfig otherwise.
     static func find(
-        _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = directory
+        _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = serviceAccountDirectory
     ) throws(DCSError) -> KubernetesAccess {
         if let pod = inPod(settings, environment, directory) { return pod }
         var files: [(path: FilePath, bytes: [UInt8])] = []

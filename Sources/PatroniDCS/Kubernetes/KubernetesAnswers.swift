@@ -39,16 +39,16 @@ extension KubernetesResponse {
     static func retryDelay(seconds: Int64?) -> Duration { .seconds(min(max(0, seconds ?? 0), 600)) }
 
     /// Throws a retryable failure if the status is in `retriable` or the response has a `Retry-After` header.
-    init(_ answer: HTTPClientResponse, from server: KubernetesServer, retriable: Set<Int>) throws(RequestFailure) {
-        let json = answer.json
-        self.init(status: answer.status, json: json ?? .null)
+    init(_ response: HTTPClientResponse, from server: KubernetesServer, retriable: Set<Int>) throws(RequestFailure) {
+        let json = response.json
+        self.init(status: response.status, json: json ?? .null)
         if isSuccess {
             if json != nil { return }
             throw .unknown(DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
         }
-        let text = json?["message"]?.string ?? answer.text
+        let text = json?["message"]?.string ?? response.text
         reason = String(text.prefix(300).split(separator: "\n").first ?? "status \(status)")
-        let wait = answer.header("retry-after").map { Self.retryDelay(seconds: Int64($0)) }
+        let wait = response.header("retry-after").map { Self.retryDelay(seconds: Int64($0)) }
         if wait == nil, !retriable.contains(status) { return }
         let failure = DCSError(
             errorStatus == .forbidden ? .denied : .unavailable,

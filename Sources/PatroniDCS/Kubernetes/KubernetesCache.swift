@@ -33,7 +33,7 @@ struct KubernetesCache: Sendable {
     /// Applies the response to a read or write that was sent when ``changeCount`` was `since`. If the cached object has
     /// not changed since then, even an older version is applied, because the API server's etcd was restored from a
     /// backup. Returns true if the cache changed.
-    mutating func confirm(_ object: KubernetesObject, since: Int) -> Bool {
+    mutating func applyResponse(_ object: KubernetesObject, since: Int) -> Bool {
         if lastChangeByName[object.name, default: 0] > since { return set(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
         deletionVersions[object.name] = nil
@@ -78,7 +78,7 @@ struct KubernetesCache: Sendable {
             if let object = fresh[name] {
                 // ``evict(_:)`` records no version to compare with.
                 if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
-                if confirm(object, since: since), isUntouched { hasMissedChange = true }
+                if applyResponse(object, since: since), isUntouched { hasMissedChange = true }
             } else if isUntouched {
                 evict(name)
                 hasMissedChange = true

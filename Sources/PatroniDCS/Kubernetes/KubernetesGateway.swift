@@ -16,7 +16,7 @@ struct KubernetesRequest: Sendable {
     var query = KubernetesQuery()
     var body: JSONObject?
     /// The error statuses that the caller handles. They are returned as responses, and all others are thrown.
-    var expected: Set<KubernetesErrorStatus> = []
+    var expectedStatuses: Set<KubernetesErrorStatus> = []
     /// Whether status 403 is retried until the deadline, because the permission might be restored (DCS-164).
     var retriesForbidden = false
 }
@@ -29,7 +29,7 @@ actor KubernetesGateway: DCSGateway {
     nonisolated let logger: Logger
     let access: KubernetesAccess
     let seed: Int
-    private let retriable: Set<Int>
+    private let retriableStatuses: Set<Int>
     /// How long a token is cached. Service account tokens are rotated while the pod runs.
     private static let tokenLifetime: Duration = .seconds(60)
 
@@ -42,10 +42,10 @@ actor KubernetesGateway: DCSGateway {
     private var isClosed = false
 
     init(
-        access: KubernetesAccess, bypasses: Bool, retriable: Set<Int>, seed: Int, time: any TimeSource, logger: Logger
+        access: KubernetesAccess, bypasses: Bool, retriableStatuses: Set<Int>, seed: Int, time: any TimeSource, logger: Logger
     ) throws(DCSError) {
         self.access = access
-        self.retriable = retriable
+        self.retriableStatuses = retriableStatuses
         self.seed = seed
         self.time = time
         self.logger = logger
@@ -68,11 +68,11 @@ actor KubernetesGateway: DCSGateway {
         var mayRenewToken = true
         return try await withRetries(by: deadline) { server, end throws(RequestFailure) in
             if isClosed { throw .refused(DCSError(.unreachable, "kubernetes: the store is closed")) }
-            let answer = try await attempt(call, at: server, by: end)
-            if answer.isSuccess || answer.errorStatus.map(call.expected.contains) == true { return answer }
-            guard answer.errorStatus == .unauthorized, mayRenewToken else { throw .refused(answer.failure) }
+            let response = try await attempt(call, at: server, by: end)
+            if response.isSuccess || response.errorStatus.map(call.expectedStatuses.contains) == true { return response }
+            guard response.errorStatus == .unauthorized, mayRenewToken else { throw .refused(response.failure) }
             (token, mayRenewToken) = (nil, false)
-            throw .notApplied(answer.failure)
+            throw .notApplied(response.failure)
         }
     }
 
@@ -103,11 +103,11 @@ actor KubernetesGateway: DCSGateway {
     ) async throws(RequestFailure) -> KubernetesResponse {
         let began = time.now
         var used: HTTPTransport?
-        let answer: HTTPClientResponse
+        let response: HTTPClientResponse
         do throws(HTTPFailure) {
             let open = try transport(server)
             used = open
-            answer = try await open.send(request(call, at: server), by: deadline)
+            response = try await open.send(request(call, at: server), by: deadline)
         } catch {
             // Other connections to this server might hang too, so they are dropped. That does not apply if the server
             // has responded to another request in the meantime, or to connections opened since, because one slow
@@ -117,7 +117,7 @@ actor KubernetesGateway: DCSGateway {
             // Only these errors indicate a certificate problem. A handshake can also fail because the server is
             // shutting down.
             if case .tls(let reason) = error, server != servers.service,
-                reason.contains(CertificateNames.mismatch) || reason.contains("CERTIFICATE_VERIFY_FAILED")
+                reason.contains(CertificateNames.mismatchErrorCode) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
                 handleCertificateMismatch(reason)
             }
@@ -125,7 +125,7 @@ actor KubernetesGateway: DCSGateway {
         }
         lastResponseTimes[server] = time.now
         return try KubernetesResponse(
-            answer, from: server, retriable: call.retriesForbidden ? retriable.union([403]) : retriable)
+            response, from: server, retriable: call.retriesForbidden ? retriableStatuses.union([403]) : retriableStatuses)
     }
 
     private func request(_ call: KubernetesRequest, at server: KubernetesServer) -> HTTPRequest {
@@ -196,7 +196,7 @@ actor KubernetesGateway: DCSGateway {
     func prefer(_ server: KubernetesServer) {
         guard server != servers.current, servers.inOrder.contains(server) else { return }
         let last = servers.current
-        servers.pin(server)
+        servers.prefer(server)
         logger.info("Selected new K8s API server endpoint \(server.displayAddress)")
         // This also moves the watch streams to the new server.
         dropConnections(to: last)
@@ -219,18 +219,18 @@ actor KubernetesGateway: DCSGateway {
             KubernetesRequest(path: source.path("default", "kubernetes"))
         }
         do throws(RequestFailure) {
-            var answer = try await attempt(listing(servers.source), at: server, by: deadline)
-            if servers.source == .endpointslices, [.notFound, .forbidden].contains(answer.errorStatus) {
+            var response = try await attempt(listing(servers.listingResource), at: server, by: deadline)
+            if servers.listingResource == .endpointslices, [.notFound, .forbidden].contains(response.errorStatus) {
                 // Older servers have no EndpointSlices, and older Roles grant access only to Endpoints.
-                answer = try await attempt(listing(.endpoints), at: server, by: deadline)
-                if answer.isSuccess { servers.fallBackToEndpoints() }
+                response = try await attempt(listing(.endpoints), at: server, by: deadline)
+                if response.isSuccess { servers.fallBackToEndpoints() }
             }
-            if answer.isSuccess {
-                updateServers(KubernetesServers.addresses(in: answer.json))
+            if response.isSuccess {
+                updateServers(KubernetesServers.addresses(in: response.json))
                 return true
             }
-            if answer.errorStatus == .unauthorized { token = nil }
-            guard [.notFound, .forbidden].contains(answer.errorStatus) else { return false }
+            if response.errorStatus == .unauthorized { token = nil }
+            guard [.notFound, .forbidden].contains(response.errorStatus) else { return false }
             if servers.suspendBypass(at: time.now) {
                 logger.warning(
                     """

@@ -10,7 +10,7 @@ struct KubernetesObjectID: Sendable, Hashable {
     var name: String
 }
 
-extension KubernetesSettings.OlderLock {
+extension KubernetesSettings.LegacyLockObject {
     var resource: KubernetesResource {
         switch self {
         case .configmaps: .configmaps
@@ -21,7 +21,7 @@ extension KubernetesSettings.OlderLock {
 
 /// Names and labels of one cluster, or of one Citus group of it.
 struct KubernetesNames: Sendable, Hashable {
-    private let base: String
+    private let baseName: String
     private let usesEndpoints: Bool
     private let usesLease: Bool
     private let group: Int?
@@ -34,11 +34,11 @@ struct KubernetesNames: Sendable, Hashable {
     static let groupLabel = "citus-group"
 
     init(_ cluster: ClusterID, settings: KubernetesSettings) {
-        base = cluster.scope + (cluster.group.map { "-\($0)" } ?? "")
+        baseName = cluster.scope + (cluster.group.map { "-\($0)" } ?? "")
         usesEndpoints = settings.usesEndpoints
         usesLease = settings.leaderObject == .lease
         group = cluster.group
-        olderLockResource = settings.olderLock?.resource
+        olderLockResource = settings.legacyLockObject?.resource
         var labels = settings.labels
         if let index = labels.firstIndex(where: { $0.name == settings.scopeLabel }) {
             labels[index].value = cluster.scope
@@ -62,30 +62,30 @@ struct KubernetesNames: Sendable, Hashable {
     /// The resource of the leader lock object.
     var lockResource: KubernetesResource { usesLease ? .leases : resource }
 
-    var lock: String { Self.lock(base, lockResource) }
+    var lockName: String { Self.lock(baseName, lockResource) }
     /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
     func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: resource, name: name) }
     /// The additional lock that members hold during a migration to a Lease.
     var olderLock: KubernetesObjectID? {
         guard usesLease, let olderLockResource else { return nil }
-        return KubernetesObjectID(resource: olderLockResource, name: Self.lock(base, olderLockResource))
+        return KubernetesObjectID(resource: olderLockResource, name: Self.lock(baseName, olderLockResource))
     }
     /// The lock that every member uses.
-    var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lock) }
+    var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lockName) }
 
     private static func lock(_ base: String, _ resource: KubernetesResource) -> String {
         resource == .endpoints ? base : "\(base)-leader"
     }
 
     /// Returns the name of the EndpointSlice for an address family.
-    func slice(_ family: String) -> String { "\(base)-leader-\(family.lowercased())" }
-    var configuration: String { "\(base)-config" }
-    var failover: String { "\(base)-failover" }
-    var sync: String { "\(base)-sync" }
+    func sliceName(_ family: String) -> String { "\(baseName)-leader-\(family.lowercased())" }
+    var configuration: String { "\(baseName)-config" }
+    var failover: String { "\(baseName)-failover" }
+    var sync: String { "\(baseName)-sync" }
     /// The Endpoints that only store annotations. Empty with ConfigMaps.
     var endpointsWithoutTraffic: [KubernetesObjectID] { usesEndpoints ? [sync, failover, configuration].map(dataObject) : [] }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
-    var service: String { base }
+    var service: String { baseName }
 
     /// Returns whether the object belongs to this Citus group.
     func belongsToGroup(_ object: KubernetesObject) -> Bool {

@@ -79,14 +79,14 @@ extension KeyVersion {
 }
 
 /// An annotation or label to write. A nil value deletes it (DCS-159).
-struct KubernetesEntry: Sendable, Hashable {
+struct KubernetesMetadataEntry: Sendable, Hashable {
     var name: String
     var value: String?
 
     init(_ name: String, _ value: String?) { (self.name, self.value) = (name, value) }
 }
 
-extension [KubernetesEntry] {
+extension [KubernetesMetadataEntry] {
     var json: JSON { .object(JSONObject(map { ($0.name, JSON($0.value)) })) }
 
     /// Returns whether all entries already have their values in `texts`.
@@ -98,7 +98,7 @@ struct KubernetesMetadata: Sendable {
     var namespace: String
     var name: String
     var labels: JSON
-    var annotations: [KubernetesEntry] = []
+    var annotations: [KubernetesMetadataEntry] = []
     /// The version that the object must still have, or nil for any version.
     var version: KeyVersion?
 

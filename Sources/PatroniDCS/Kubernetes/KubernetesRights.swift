@@ -57,7 +57,7 @@ package struct KubernetesPermission: Sendable, Hashable {
             rights += self.permissions(
                 ["create"], .services, namespace, .optional("making the Service \(names.configuration)"))
         }
-        if settings.bypassesService {
+        if settings.bypassesAPIService {
             let need = Necessity.optional("bypass_api_service, which is switched off")
             rights += self.permissions(["get"], .endpoints, "default", need, name: "kubernetes")
         }

@@ -6,11 +6,11 @@ import PatroniSupport
 struct KubernetesServers: Sendable, Hashable {
     let service: KubernetesServer
     /// The servers to try.
-    private(set) var list: [KubernetesServer]
+    private(set) var candidates: [KubernetesServer]
     private(set) var current: KubernetesServer
     private(set) var bypass: Bypass
     /// The resource that lists the servers. API servers before version 1.21 have no EndpointSlices.
-    private(set) var source = KubernetesResource.endpointslices
+    private(set) var listingResource = KubernetesResource.endpointslices
 
     enum Bypass: Sendable, Hashable {
         case off
@@ -26,14 +26,14 @@ struct KubernetesServers: Sendable, Hashable {
 
     init(service: KubernetesServer, bypasses: Bool) {
         self.service = service
-        list = [service]
+        candidates = [service]
         current = service
         bypass = bypasses ? .on(since: nil) : .off
     }
 
     /// The servers in the order to try. The Service comes last, because it might route to a server that is not listed.
     var inOrder: [KubernetesServer] {
-        [current] + list.filter { $0 != current } + (list.contains(service) || current == service ? [] : [service])
+        [current] + candidates.filter { $0 != current } + (candidates.contains(service) || current == service ? [] : [service])
     }
 
     /// Returns whether the server list is due for a refresh.
@@ -53,9 +53,9 @@ struct KubernetesServers: Sendable, Hashable {
             KubernetesServer(
                 url: KubernetesServer.url("https", certificateName, String(address.port)), address: address.ip)
         }
-        list = servers
+        candidates = servers
         // Members start with different servers, so that they do not all depend on the first one.
-        if !list.contains(current) { current = servers[abs(seed % servers.count)] }
+        if !candidates.contains(current) { current = servers[abs(seed % servers.count)] }
     }
 
     struct Address: Sendable, Hashable {
@@ -67,16 +67,16 @@ struct KubernetesServers: Sendable, Hashable {
     mutating func suspendBypass(at now: Moment) -> Bool {
         let wasKnown = if case .refused = bypass { true } else { false }
         bypass = .refused(until: now + Self.denialRetryInterval)
-        list = [service]
+        candidates = [service]
         current = service
         return !wasKnown
     }
 
     /// Switches to Endpoints, for an API server that has no EndpointSlices.
-    mutating func fallBackToEndpoints() { source = .endpoints }
+    mutating func fallBackToEndpoints() { listingResource = .endpoints }
 
     /// Makes a server that has responded the first one to try.
-    mutating func pin(_ server: KubernetesServer) { current = server }
+    mutating func prefer(_ server: KubernetesServer) { current = server }
 
     /// Makes a refresh of the list due after no server has responded. The refresh goes through the Service if
     /// necessary.

@@ -44,7 +44,7 @@ extension KubernetesDCS {
         return await claimLeaderLock(.succession(of: leader.text), after: written, by: deadline)
     }
 
-    private func claimLeaderLock(_ claim: LeaderClaim, after list: WriteOutcome, by deadline: Moment) async -> LeaderLockResponse {
+    private func claimLeaderLock(_ claim: LeaderLockRequestKind, after list: WriteOutcome, by deadline: Moment) async -> LeaderLockResponse {
         invalidateRoute()
         switch list {
         case .conflict: return .lostTo(nil)
@@ -56,7 +56,7 @@ extension KubernetesDCS {
     /// Claims the leader lock. During a migration to a Lease there are two locks. The older one is taken first, because
     /// the other members rely on it.
     private func claimLeaderLock(
-        _ claim: LeaderClaim, reporting report: [KubernetesEntry] = [], by deadline: Moment
+        _ claim: LeaderLockRequestKind, reporting report: [KubernetesMetadataEntry] = [], by deadline: Moment
     ) async -> LeaderLockResponse {
         if let older = names.olderLock {
             let outcome = await claimLockObject(older, claim, with: report, by: deadline)
@@ -66,14 +66,14 @@ extension KubernetesDCS {
         // leader race.
         let outcome = await claimLockObject(
             names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
-        if outcome.isHeld { routeIfNeeded() } else { invalidateRoute() }
+        if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { invalidateRoute() }
         return outcome
     }
 
     /// Writes this member's record to one lock object, unless another member holds it. A renewal requires that the
     /// existing record names this member. A takeover replaces any record.
     private func claimLockObject(
-        _ lock: KubernetesObjectID, _ claim: LeaderClaim, with report: [KubernetesEntry], by deadline: Moment
+        _ lock: KubernetesObjectID, _ claim: LeaderLockRequestKind, with report: [KubernetesMetadataEntry], by deadline: Moment
     ) async -> LeaderLockResponse {
         var other: String?
         let outcome = await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
@@ -97,7 +97,7 @@ extension KubernetesDCS {
 
     private func leaderRecordWrite(_ lock: KubernetesObjectID, over current: KubernetesObject?) -> KubernetesWrite {
         KubernetesWrite(
-            place: lock,
+            objectID: lock,
             annotations: LeaderRecord.claim(
                 by: member.text, over: current.map { LeaderRecord($0.annotations) }, ttl: timings.ttl,
                 at: time.wallTime),
@@ -110,9 +110,9 @@ extension KubernetesDCS {
         guard lock.resource == .endpoints else { return nil }
         let pod = cached(.pods, member.text)
         guard let ip = settings.podIP ?? pod?.podIP else { return nil }
-        let wanted = EndpointSubsets(
+        let desired = EndpointSubsets(
             namespace: namespace, name: member.text, ip: ip, ports: settings.ports, pod: pod)
-        return wanted.patch(over: current?.subsets)
+        return desired.patch(over: current?.subsets)
     }
 
     /// Detects that another client changed the addresses in the leader's Endpoints, for example by applying a manifest
@@ -140,14 +140,14 @@ extension KubernetesDCS {
     }
 
     private func releaseLockObject(_ lock: KubernetesObjectID, _ position: LSN?, by deadline: Moment) async -> WriteOutcome {
-        var annotations = [KubernetesEntry("leader", nil)]
-        if let position { annotations.append(KubernetesEntry("optime", String(position.number))) }
+        var annotations = [KubernetesMetadataEntry("leader", nil)]
+        if let position { annotations.append(KubernetesMetadataEntry("optime", String(position.number))) }
         return await readModifyWrite(lock, by: deadline) { found, _ in
             guard let found, let name = LeaderRecord(found.annotations).leader else {
                 return .finish(.written(found?.version))
             }
             if name != member.text { return .finish(.conflict) }
-            var write = KubernetesWrite(place: lock, annotations: annotations)
+            var write = KubernetesWrite(objectID: lock, annotations: annotations)
             if lock.resource == .endpoints, found.subsets?.array?.isEmpty == false { write.subsets = [] }
             return .write(write)
         }
@@ -170,7 +170,7 @@ extension KubernetesDCS {
 
     /// Always fails, because major upgrades by the agent are not supported on Kubernetes.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(kind) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
     }
 
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
@@ -178,12 +178,12 @@ extension KubernetesDCS {
         if let lock, let text = lock.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {
             return .written(lock.version)
         }
-        return await annotateLeaderObjects([KubernetesEntry("failsafe", value.text())], by: deadline)
+        return await annotateLeaderObjects([KubernetesMetadataEntry("failsafe", value.text())], by: deadline)
     }
 
     /// Writes annotations to the leader object. During a migration it writes to both lock objects, because members
     /// might read either.
-    func annotateLeaderObjects(_ annotations: [KubernetesEntry], by deadline: Moment) async -> WriteOutcome {
+    func annotateLeaderObjects(_ annotations: [KubernetesMetadataEntry], by deadline: Moment) async -> WriteOutcome {
         let outcome = await annotateLockObject(names.mainLock, annotations, by: deadline)
         guard outcome.isWritten, let older = names.olderLock else { return outcome }
         let other = await annotateLockObject(older, annotations, by: deadline)
@@ -193,13 +193,13 @@ extension KubernetesDCS {
     /// Annotates one lock object, unless it holds another member's leader record. The leader renews its own record in
     /// the same write, as in Patroni.
     private func annotateLockObject(
-        _ lock: KubernetesObjectID, _ annotations: [KubernetesEntry], by deadline: Moment
+        _ lock: KubernetesObjectID, _ annotations: [KubernetesMetadataEntry], by deadline: Moment
     ) async -> WriteOutcome {
         await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
             if isOwnWrite { return .finish(.written(current?.version)) }
             let name = current.flatMap { LeaderRecord($0.annotations).leader }
             if let name, name != member.text { return .finish(.conflict) }
-            var write = KubernetesWrite(place: lock, annotations: annotations)
+            var write = KubernetesWrite(objectID: lock, annotations: annotations)
             if name == member.text {
                 write = leaderRecordWrite(lock, over: current)
                 write.annotations += annotations

@@ -17,7 +17,7 @@ extension KubernetesDCS {
         let labels = podLabels.desired(for: value, isLeader: isLeader)
         if isLeader {
             stripStaleLabels()
-            routeIfNeeded()
+            updateEndpointSlicesIfNeeded()
         }
         let sign = heartbeatIfDue()
         if sign.isEmpty, let pod = cached(.pods, member.text), labels.areApplied(in: pod.labels),
@@ -26,26 +26,26 @@ extension KubernetesDCS {
             return .written(pod.version)
         }
         return await patchPod(
-            member.text, labels: labels, annotations: [KubernetesEntry("status", value.text())] + sign,
+            member.text, labels: labels, annotations: [KubernetesMetadataEntry("status", value.text())] + sign,
             by: deadline)
     }
 
     /// Returns a heartbeat annotation several times per TTL while Kubernetes considers this pod lost or terminating.
     /// Otherwise the pod's own state is sufficient and the result is empty.
-    private func heartbeatIfDue() -> [KubernetesEntry] {
+    private func heartbeatIfDue() -> [KubernetesMetadataEntry] {
         guard cached(.pods, member.text)?.disruption != nil else {
             lastHeartbeatAt = nil
             return []
         }
         if let lastHeartbeatAt, time.now - lastHeartbeatAt < timings.ttl / 4 { return [] }
         lastHeartbeatAt = time.now
-        return [KubernetesEntry(PodLivenessTracker.heartbeatAnnotation, time.wallTime.iso8601())]
+        return [KubernetesMetadataEntry(PodLivenessTracker.heartbeatAnnotation, time.wallTime.iso8601())]
     }
 
     /// Removes the status and the role labels. The pod remains, but it is no longer a member and no Service selects it.
     func removeMember(by deadline: Moment) async -> WriteOutcome {
-        var labels = [KubernetesEntry(settings.roleLabel, nil)]
-        if let name = settings.temporaryRoleLabel { labels.append(KubernetesEntry(name, nil)) }
+        var labels = [KubernetesMetadataEntry(settings.roleLabel, nil)]
+        if let name = settings.temporaryRoleLabel { labels.append(KubernetesMetadataEntry(name, nil)) }
         if let pod = cached(.pods, member.text), pod.annotations["status"] == nil,
             labels.areApplied(in: pod.labels)
         {
@@ -53,11 +53,11 @@ extension KubernetesDCS {
         }
         return await patchPod(
             member.text, labels: labels,
-            annotations: ["status", PodLivenessTracker.heartbeatAnnotation].map { KubernetesEntry($0, nil) }, by: deadline)
+            annotations: ["status", PodLivenessTracker.heartbeatAnnotation].map { KubernetesMetadataEntry($0, nil) }, by: deadline)
     }
 
     private func patchPod(
-        _ name: String, labels: [KubernetesEntry], annotations: [KubernetesEntry], version: KeyVersion? = nil,
+        _ name: String, labels: [KubernetesMetadataEntry], annotations: [KubernetesMetadataEntry], version: KeyVersion? = nil,
         by deadline: Moment
     ) async -> WriteOutcome {
         let metadata = KubernetesMetadata(
@@ -65,20 +65,20 @@ extension KubernetesDCS {
             version: version)
         let call = KubernetesRequest(
             method: .patch, path: KubernetesResource.pods.path(namespace, name), body: ["metadata": metadata.json],
-            expected: [.conflict, .notFound])
+            expectedStatuses: [.conflict, .notFound])
         let since = caches[.pods]?.changeCount ?? 0
         do throws(DCSError) {
-            let answer = try await gateway.call(call, by: deadline)
-            if answer.errorStatus == .conflict { return .conflict }
-            if answer.errorStatus == .notFound {
+            let response = try await gateway.call(call, by: deadline)
+            if response.errorStatus == .conflict { return .conflict }
+            if response.errorStatus == .notFound {
                 throw DCSError(
                     .protocolViolation,
                     "kubernetes: there is no pod \(name) in the namespace \(namespace): a member's name must be"
                         + " its pod's, and kubernetes.namespace the pod's namespace")
             }
-            let pod = try decodeObject(answer)
+            let pod = try decodeObject(response)
             warnIfNotSelected(pod)
-            confirm(pod, as: .pods, since: since)
+            applyResponse(pod, as: .pods, since: since)
             return .written(pod.version)
         } catch {
             return .unknown(error)
@@ -99,7 +99,7 @@ extension KubernetesDCS {
     /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
     private func stripStaleLabels() {
         let stale = caches[.pods]?.objects.values.filter {
-            $0.name != member.text && names.belongsToGroup($0) && !podLabels.stale(in: $0.labels).isEmpty
+            $0.name != member.text && names.belongsToGroup($0) && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
         }
         guard let stale, !stale.isEmpty, !isRemovingStaleLabels else { return }
         isRemovingStaleLabels = true
@@ -109,7 +109,7 @@ extension KubernetesDCS {
             for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == member.text {
                 logger.info("taking the leader's label off the pod \(pod.name), which does not lead any more")
                 let outcome = await patchPod(
-                    pod.name, labels: podLabels.stale(in: pod.labels), annotations: [], version: pod.version,
+                    pod.name, labels: podLabels.staleLeaderLabels(in: pod.labels), annotations: [], version: pod.version,
                     by: deadline)
                 if case .unknown(let failure) = outcome {
                     logger.warning("the pod \(pod.name) keeps the leader's label: \(failure)")

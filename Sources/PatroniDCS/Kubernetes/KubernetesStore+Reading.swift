@@ -20,7 +20,7 @@ extension KubernetesDCS {
     }
 
     /// A list request without a resource version is served by a quorum read from the API server's etcd.
-    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         if !isControlClient { startWatching() }
         try await readFromServer(watchedResources, by: deadline)
         return Cluster(keys: view.keys)
@@ -40,7 +40,7 @@ extension KubernetesDCS {
     }
 
     private func isFresh(_ resource: KubernetesResource) -> Bool {
-        guard let stream = streams[resource], stream.isOpen, caches[resource]?.isPopulated == true,
+        guard let stream = watches[resource], stream.isOpen, caches[resource]?.isPopulated == true,
             let heardAt = stream.lastActivity
         else { return false }
         return time.now - heardAt <= maximumIdleTime(resource)
@@ -56,7 +56,7 @@ extension KubernetesDCS {
     /// Reads all objects of a resource and updates its cache.
     func list(_ resource: KubernetesResource, by deadline: Moment) async throws(DCSError) {
         let since = caches[resource]?.changeCount ?? 0
-        let stream = streams[resource]
+        let stream = watches[resource]
         let knownVersion = caches[resource]?.version
         let call = KubernetesRequest(
             path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.selector)))
@@ -66,7 +66,7 @@ extension KubernetesDCS {
         let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, since: since)
         processCacheChanges()
         if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
-        guard let stream, let now = streams[resource], now.number == stream.number else { return }
+        guard let stream, let now = watches[resource], now.number == stream.number else { return }
         // The server is reachable again, but the watch is still waiting to reconnect.
         if now.isDisconnected { return restartWatch(resource) }
         guard now.isOpen else { return }
@@ -74,7 +74,7 @@ extension KubernetesDCS {
             logger.info("kubernetes: the watch of \(resource.rawValue) missed something, starting it anew")
             restartWatch(resource)
         } else {
-            streams[resource]?.lastActivity = time.now
+            watches[resource]?.lastActivity = time.now
         }
     }
 
@@ -84,20 +84,20 @@ extension KubernetesDCS {
     ) async throws(DCSError) -> KubernetesObject? {
         let (resource, name) = (place.resource, place.name)
         let since = caches[resource]?.changeCount ?? 0
-        let call = KubernetesRequest(path: resource.path(namespace, name), expected: [.notFound], retriesForbidden: true)
-        let answer = try await gateway.call(call, by: deadline)
-        if answer.errorStatus == .notFound {
+        let call = KubernetesRequest(path: resource.path(namespace, name), expectedStatuses: [.notFound], retriesForbidden: true)
+        let response = try await gateway.call(call, by: deadline)
+        if response.errorStatus == .notFound {
             caches[resource, default: KubernetesCache()].evict(name)
             processCacheChanges()
             return nil
         }
-        let object = try decodeObject(answer)
-        confirm(object, as: resource, since: since)
+        let object = try decodeObject(response)
+        applyResponse(object, as: resource, since: since)
         return cached(resource, name) ?? object
     }
 
-    func decodeObject(_ answer: RetriedResponse<KubernetesResponse>) throws(DCSError) -> KubernetesObject {
-        if let object = KubernetesObject(answer.json) { return object }
+    func decodeObject(_ response: RetriedResponse<KubernetesResponse>) throws(DCSError) -> KubernetesObject {
+        if let object = KubernetesObject(response.json) { return object }
         throw DCSError(.protocolViolation, "kubernetes: the answer is no object")
     }
 }

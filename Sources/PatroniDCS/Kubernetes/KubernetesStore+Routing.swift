@@ -34,7 +34,7 @@ struct LeaderSlice: Sendable {
         labels["kubernetes.io/service-name"] = .string(names.service)
         labels["endpointslice.kubernetes.io/managed-by"] = "patroni"
         var metadata: JSONObject = [
-            "namespace": .string(namespace), "name": .string(names.slice(family.rawValue)), "labels": .object(labels),
+            "namespace": .string(namespace), "name": .string(names.sliceName(family.rawValue)), "labels": .object(labels),
         ]
         if let owner, let uid = owner.uid {
             metadata["ownerReferences"] = [
@@ -61,15 +61,15 @@ struct LeaderSlice: Sendable {
     func matches(_ stored: JSON) -> Bool {
         let endpoints = stored["endpoints"]?.array ?? []
         if addresses.isEmpty { return endpoints.isEmpty }
-        let wanted = body(isNew: false)
+        let desired = body(isNew: false)
         let labels = KubernetesObject.stringEntries(stored["metadata"]?["labels"])
         func describe(_ ports: JSON?) -> [[JSON?]] {
             (ports?.array ?? []).map { [$0["name"] ?? "", $0["port"], $0["protocol"]] }
         }
         return endpoints.count == 1 && endpoints[0]["addresses"] == endpoint["addresses"]
             && endpoints[0]["conditions"]?["ready"]?.bool != false
-            && describe(stored["ports"]) == describe(wanted["ports"])
-            && KubernetesObject.stringEntries(wanted["metadata"]?["labels"]).allSatisfy { labels[$0.key] == $0.value }
+            && describe(stored["ports"]) == describe(desired["ports"])
+            && KubernetesObject.stringEntries(desired["metadata"]?["labels"]).allSatisfy { labels[$0.key] == $0.value }
     }
 
     private var endpoint: JSONObject {
@@ -96,7 +96,7 @@ extension KubernetesDCS {
 
     /// Writes the slices, and then checks them once per HA cycle, because the documented RBAC permissions do not
     /// include watching them. It runs in the background, because lock operations must not wait for it.
-    func routeIfNeeded() {
+    func updateEndpointSlicesIfNeeded() {
         guard settings.leaderObject == .lease, routingTask == nil, !isClosed else { return }
         let addresses = ownAddresses
         // If the pod has no address yet, the previous leader's address is still removed.
@@ -107,7 +107,7 @@ extension KubernetesDCS {
         let attempt = routeGeneration
         routingTask = Task {
             let isDone = await self.route(addresses, isRecheck: isRecheck, by: deadline)
-            if attempt == routeGeneration { await clearFormerLock(keeping: addresses, by: deadline) }
+            if attempt == routeGeneration { await clearFormerLockEndpoints(keeping: addresses, by: deadline) }
             guard attempt == routeGeneration else { return }
             if isDone { lastRoute = (addresses, time.now) }
             routingTask = nil
@@ -147,9 +147,9 @@ extension KubernetesDCS {
     }
 
     private func repair(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
-        let name = names.slice(slice.family.rawValue)
+        let name = names.sliceName(slice.family.rawValue)
         let call = KubernetesRequest(
-            path: KubernetesResource.endpointslices.path(namespace, name), expected: [.notFound, .forbidden])
+            path: KubernetesResource.endpointslices.path(namespace, name), expectedStatuses: [.notFound, .forbidden])
         let stored = try await gateway.call(call, by: deadline)
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
         if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }
@@ -164,7 +164,7 @@ extension KubernetesDCS {
 
     /// After a migration to a Lease, the Endpoints that were the lock can still hold a former leader's address. Kubernetes
     /// mirrors that address into another EndpointSlice of the same Service.
-    private func clearFormerLock(keeping addresses: [String], by deadline: Moment) async {
+    private func clearFormerLockEndpoints(keeping addresses: [String], by deadline: Moment) async {
         let place = KubernetesObjectID(resource: .endpoints, name: names.service)
         guard names.olderLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
         else { return }
@@ -175,17 +175,17 @@ extension KubernetesDCS {
         logger.warning("removing the address of a former leader from Endpoints \"\(place.name)\"")
         do throws(DCSError) {
             _ = try await send(
-                KubernetesWrite(place: place, annotations: [], subsets: []), if: .version(former.version), by: deadline)
+                KubernetesWrite(objectID: place, annotations: [], subsets: []), if: .version(former.version), by: deadline)
         } catch {
             logger.warning("could not update Endpoints \"\(place.name)\": \(error)")
         }
     }
 
     private func write(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
-        let name = names.slice(slice.family.rawValue)
+        let name = names.sliceName(slice.family.rawValue)
         var call = KubernetesRequest(
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
-            body: slice.body(isNew: false), expected: [.notFound])
+            body: slice.body(isNew: false), expectedStatuses: [.notFound])
         // A family without addresses needs no slice.
         guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else { return }
         call.method = .post

@@ -9,12 +9,12 @@ import PatroniSupport
 
 /// The changes to write to one object.
 struct KubernetesWrite: Sendable {
-    var place: KubernetesObjectID
-    var annotations: [KubernetesEntry]
+    var objectID: KubernetesObjectID
+    var annotations: [KubernetesMetadataEntry]
     /// The new subsets of an Endpoints object, or nil to leave them unchanged.
     var subsets: JSON?
     /// The field manager under which the server records the write in `managedFields`, or nil for the default.
-    var manager: String?
+    var fieldManager: String?
     /// See ``KubernetesRequest``.
     var retriesForbidden = false
 }
@@ -33,29 +33,29 @@ extension KubernetesDCS {
     func send(
         _ write: KubernetesWrite, if condition: WriteCondition, by deadline: Moment
     ) async throws(DCSError) -> SendResult {
-        let (resource, isNew) = (write.place.resource, condition == .absent)
+        let (resource, isNew) = (write.objectID.resource, condition == .absent)
         var call = KubernetesRequest(
-            method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.place.name),
+            method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.objectID.name),
             body: body(isNew ? write : truncatingHistory(write), if: condition),
-            expected: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
-        if let manager = write.manager { call.query.add("fieldManager", manager) }
+            expectedStatuses: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
+        if let manager = write.fieldManager { call.query.add("fieldManager", manager) }
         let since = caches[resource]?.changeCount ?? 0
-        let answer = try await gateway.call(call, by: deadline)
-        if answer.errorStatus == .conflict { return .conflict(wasRepeated: answer.wasRepeated) }
-        if answer.errorStatus == .notFound { return .absent }
-        let object = try decodeObject(answer)
-        confirm(object, as: resource, since: since)
+        let response = try await gateway.call(call, by: deadline)
+        if response.errorStatus == .conflict { return .conflict(wasRepeated: response.wasRepeated) }
+        if response.errorStatus == .notFound { return .absent }
+        let object = try decodeObject(response)
+        applyResponse(object, as: resource, since: since)
         return .done(object)
     }
 
     private func body(_ write: KubernetesWrite, if condition: WriteCondition) -> JSONObject {
         var metadata = KubernetesMetadata(
-            namespace: namespace, name: write.place.name, labels: names.labelsJSON, annotations: write.annotations)
+            namespace: namespace, name: write.objectID.name, labels: names.labelsJSON, annotations: write.annotations)
         if case .version(let version) = condition { metadata.version = version }
         var spec = JSONObject()
-        if write.place.resource == .leases { (spec, metadata.annotations) = LeaseSpec.split(write.annotations) }
+        if write.objectID.resource == .leases { (spec, metadata.annotations) = LeaseSpec.split(write.annotations) }
         if condition == .absent { metadata.annotations.removeAll { $0.value == nil } }
-        if names.endpointsWithoutTraffic.contains(write.place) { metadata.annotations.append(Self.protection) }
+        if names.endpointsWithoutTraffic.contains(write.objectID) { metadata.annotations.append(Self.protectionAnnotation) }
         var body: JSONObject = ["metadata": metadata.json]
         if !spec.isEmpty { body["spec"] = .object(spec) }
         body["subsets"] = write.subsets
@@ -65,13 +65,13 @@ extension KubernetesDCS {
     /// Adds a truncation of an oversized history, written by Patroni or an earlier version, to any other write to its
     /// object. Otherwise the configuration might not fit.
     private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
-        guard write.place == names.dataObject(names.configuration), let text = cached(write.place)?.annotations["history"],
+        guard write.objectID == names.dataObject(names.configuration), let text = cached(write.objectID)?.annotations["history"],
             text.utf8.count > Self.maximumHistorySize * 2, !write.annotations.contains(where: { $0.name == "history" }),
             let history = TimelineHistory(stored: text)
         else { return write }
         var write = write
         write.annotations.append(
-            KubernetesEntry("history", history.newest(within: Self.maximumHistorySize).json.text()))
+            KubernetesMetadataEntry("history", history.newest(within: Self.maximumHistorySize).json.text()))
         return write
     }
 

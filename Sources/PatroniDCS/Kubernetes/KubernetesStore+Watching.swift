@@ -10,7 +10,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// The state of one watch.
-struct KubernetesStream: Sendable {
+struct KubernetesWatchState: Sendable {
     /// The sequence number of the stream. Messages from earlier streams are ignored.
     var number: Int
     var task: Task<Void, Never>
@@ -62,18 +62,18 @@ enum KubernetesEvent: Sendable {
 extension KubernetesDCS {
     func startWatching() {
         guard !isClosed else { return }
-        for resource in watchedResources where streams[resource] == nil { startWatch(resource) }
+        for resource in watchedResources where watches[resource] == nil { startWatch(resource) }
     }
 
     func restartWatch(_ resource: KubernetesResource) {
-        streams[resource]?.task.cancel()
+        watches[resource]?.task.cancel()
         startWatch(resource)
     }
 
     /// Reloads all caches after resource versions have decreased. A watch that started from a version which the server
     /// has not reached yet stays open but reports nothing. `current` is a resource that has just been listed.
     func resynchronize(except current: KubernetesResource? = nil) {
-        guard !streams.isEmpty else { return }
+        guard !watches.isEmpty else { return }
         logger.warning(
             "kubernetes: resource versions have decreased, probably because etcd was restored; reloading all objects")
         for resource in watchedResources {
@@ -84,9 +84,9 @@ extension KubernetesDCS {
     }
 
     private func startWatch(_ resource: KubernetesResource) {
-        let number = (streams[resource]?.number ?? 0) + 1
+        let number = (watches[resource]?.number ?? 0) + 1
         let time = time
-        let notBefore = streams[resource]?.notBefore
+        let notBefore = watches[resource]?.notBefore
         let task = Task { [weak self] in
             if let notBefore { await time.sleep(until: notBefore) }
             var failures = 0
@@ -95,11 +95,11 @@ extension KubernetesDCS {
                 await time.sleep(until: time.now + wait)
             }
         }
-        streams[resource] = KubernetesStream(number: number, task: task, notBefore: notBefore)
+        watches[resource] = KubernetesWatchState(number: number, task: task, notBefore: notBefore)
     }
 
     private func isCurrent(_ resource: KubernetesResource, _ number: Int) -> Bool {
-        !isClosed && streams[resource]?.number == number
+        !isClosed && watches[resource]?.number == number
     }
 
     /// Runs one connection. Returns the delay before the next one, or nil if the watch has been replaced or closed.
@@ -110,8 +110,8 @@ extension KubernetesDCS {
         let began = time.now
         let deadline = began + max(.seconds(1), timings.retryTimeout / 3)
         // The API server's etcd might have been restored during an outage, and a resumed watch would not report that.
-        let needsList = streams[resource]?.isDisconnected == true || caches[resource]?.version == nil
-        streams[resource]?.isDisconnected = false
+        let needsList = watches[resource]?.isDisconnected == true || caches[resource]?.version == nil
+        watches[resource]?.isDisconnected = false
         do throws(DCSError) {
             if needsList { try await list(resource, by: deadline) }
             guard isCurrent(resource, number) else { return nil }
@@ -121,15 +121,15 @@ extension KubernetesDCS {
         } catch {
             guard isCurrent(resource, number) else { return nil }
             failures += 1
-            streams[resource]?.isDisconnected = error.kind == .unreachable
+            watches[resource]?.isDisconnected = error.kind == .unreachable
             if failures == 1, !Task.isCancelled { logger.debug("watch of \(resource.rawValue): \(error)") }
         }
         guard isCurrent(resource, number) else { return nil }
-        streams[resource]?.isOpen = false
-        streams[resource]?.lastActivity = nil
-        let requested = streams[resource]?.notBefore.map { max(.zero, $0 - time.now) } ?? .zero
+        watches[resource]?.isOpen = false
+        watches[resource]?.lastActivity = nil
+        let requested = watches[resource]?.notBefore.map { max(.zero, $0 - time.now) } ?? .zero
         return requested
-            + KubernetesStream.backoff(failures: failures, jitter: Double(time.now.nanoseconds % 1000) / 1000)
+            + KubernetesWatchState.backoff(failures: failures, jitter: Double(time.now.nanoseconds % 1000) / 1000)
     }
 
     private func consumeWatch(
@@ -145,13 +145,13 @@ extension KubernetesDCS {
         guard isCurrent(resource, number) else { return }
         if stream.status != 200 {
             let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
-            streams[resource]?.notBefore = time.now + delay
+            watches[resource]?.notBefore = time.now + delay
             if refusal.errorStatus == .gone { handleLostHistory(resource) }
             // A proxy reports an API server that is down with 5xx, and so does a server that is behind the requested version.
             throw stream.status >= 500 ? DCSError(.unreachable, refusal.failure.explanation) : refusal.failure
         }
-        streams[resource]?.isOpen = true
-        streams[resource]?.lastActivity = time.now
+        watches[resource]?.isOpen = true
+        watches[resource]?.lastActivity = time.now
         var reader = LineReader()
         do throws(HTTPFailure) {
             try await stream.forEach { bytes in
@@ -169,7 +169,7 @@ extension KubernetesDCS {
 
     /// Processes a watch event. Returns false if the stream is no longer usable.
     private func handle(_ event: KubernetesEvent, of resource: KubernetesResource) -> Bool {
-        streams[resource]?.lastActivity = time.now
+        watches[resource]?.lastActivity = time.now
         switch event {
         case .changed(let object):
             caches[resource]?.advance(to: object.version)
@@ -180,7 +180,7 @@ extension KubernetesDCS {
             if caches[resource]?.remove(name, at: version) == true { processCacheChanges() }
         case .bookmark(let version): caches[resource]?.advance(to: version)
         case .failed(let reason, let retryAfter):
-            streams[resource]?.notBefore = time.now + retryAfter
+            watches[resource]?.notBefore = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
             // Whatever the reason was, a new list brings the cache up to date.
             handleLostHistory(resource)

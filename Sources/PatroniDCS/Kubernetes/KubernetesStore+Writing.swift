@@ -12,12 +12,12 @@ extension KubernetesDCS {
     // MARK: Data objects
 
     func write(
-        _ object: String, _ annotations: [KubernetesEntry], if condition: WriteCondition, by deadline: Moment
+        _ object: String, _ annotations: [KubernetesMetadataEntry], if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
-        let write = KubernetesWrite(place: names.dataObject(object), annotations: annotations)
+        let write = KubernetesWrite(objectID: names.dataObject(object), annotations: annotations)
         if object == names.configuration { await ensureConfigurationService(by: deadline) }
         if condition == .always {
-            return await readModifyWrite(write.place, anyVersion: true, by: deadline) { _, _ in .write(write) }
+            return await readModifyWrite(write.objectID, anyVersion: true, by: deadline) { _, _ in .write(write) }
         }
         do throws(DCSError) {
             switch try await send(write, if: condition, by: deadline) {
@@ -26,7 +26,7 @@ extension KubernetesDCS {
             case .conflict(let wasRepeated):
                 // The cache is stale, so the object is always reread. After a lost response, the conflict might be with
                 // this client's own write, in which case its annotations are present (DCS-163).
-                let found = try await fetch(write.place, by: deadline)
+                let found = try await fetch(write.objectID, by: deadline)
                 guard wasRepeated, let found, annotations.areApplied(in: found.annotations) else { return .conflict }
                 return .written(found.version)
             }
@@ -47,13 +47,13 @@ extension KubernetesDCS {
         _ values: JSONObject, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
         await write(
-            names.configuration, [KubernetesEntry("config", values.text())],
+            names.configuration, [KubernetesMetadataEntry("config", values.text())],
             if: version.map(WriteCondition.version) ?? .always, by: deadline)
     }
 
     /// The configuration shares its object with other annotations, so the object can exist without it.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
-        let annotation = KubernetesEntry("config", values.text())
+        let annotation = KubernetesMetadataEntry("config", values.text())
         return await addAnnotation(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
     }
 
@@ -64,18 +64,18 @@ extension KubernetesDCS {
     func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
-        let annotation = KubernetesEntry("successors", list.leader == nil ? nil : list.json.text())
+        let annotation = KubernetesMetadataEntry("successors", list.leader == nil ? nil : list.json.text())
         return await writeList([annotation], ifVersion: version, by: deadline)
     }
 
-    private func writeList(_ list: [KubernetesEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
+    private func writeList(_ list: [KubernetesMetadataEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
         var annotations = list
         // A write that changes nothing does not create a new version, but the leader rewrites its list in order to get
         // one.
         if let sync = cached(names.dataObject(names.sync)), annotations.areApplied(in: sync.annotations) {
-            annotations.append(KubernetesEntry("confirmed", time.wallTime.iso8601()))
+            annotations.append(KubernetesMetadataEntry("confirmed", time.wallTime.iso8601()))
         }
         return await write(
             names.sync, annotations, if: version.map(WriteCondition.version) ?? .absent, by: deadline)
@@ -93,7 +93,7 @@ extension KubernetesDCS {
                 room for more beside the configuration
                 """)
         }
-        let annotation = KubernetesEntry("history", kept.json.text())
+        let annotation = KubernetesMetadataEntry("history", kept.json.text())
         return await addAnnotation(annotation, over: { TimelineHistory(stored: $0) == last }, by: deadline)
     }
 
@@ -102,7 +102,7 @@ extension KubernetesDCS {
     static let maximumHistorySize = 64 << 10
 
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome {
-        let annotation = KubernetesEntry("timeline", String(timeline.rawValue))
+        let annotation = KubernetesMetadataEntry("timeline", String(timeline.rawValue))
         return await addAnnotation(annotation, over: { Timeline(stored: $0) == last }, by: deadline)
     }
 
@@ -110,12 +110,12 @@ extension KubernetesDCS {
 
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
         await write(
-            names.configuration, [KubernetesEntry("initialize", identifier.text)], if: .always, by: deadline)
+            names.configuration, [KubernetesMetadataEntry("initialize", identifier.text)], if: .always, by: deadline)
     }
 
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome {
         let write = KubernetesWrite(
-            place: names.dataObject(names.configuration), annotations: [KubernetesEntry("initialize", nil)])
+            objectID: names.dataObject(names.configuration), annotations: [KubernetesMetadataEntry("initialize", nil)])
         do throws(DCSError) {
             switch try await send(write, if: .always, by: deadline) {
             case .done(let object): return .written(object.version)
@@ -129,8 +129,8 @@ extension KubernetesDCS {
 
     /// All claims have the same value. If a response was lost, `managedFields` shows which member made the claim.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
-        await addAnnotation(KubernetesEntry("initialize", ""), as: claimant, by: deadline) { found, mayBeOurs in
-            if found.annotationsByManager[claimant]?.contains("initialize") == true { return .written(found.version) }
+        await addAnnotation(KubernetesMetadataEntry("initialize", ""), as: initializeFieldManager, by: deadline) { found, mayBeOurs in
+            if found.annotationsByManager[initializeFieldManager]?.contains("initialize") == true { return .written(found.version) }
             guard mayBeOurs, found.annotationsByManager.isEmpty else { return .conflict }
             return .unknown(DCSError(.unavailable, "kubernetes: nobody can say who claimed the bootstrap"))
         }
@@ -139,14 +139,14 @@ extension KubernetesDCS {
     /// Writes an annotation to the configuration object if it is absent or `isReplaceable` accepts its value. Otherwise
     /// `judge` determines the outcome from the existing annotation.
     private func addAnnotation(
-        _ annotation: KubernetesEntry, over isReplaceable: (String) -> Bool = { _ in false },
+        _ annotation: KubernetesMetadataEntry, over isReplaceable: (String) -> Bool = { _ in false },
         as manager: String? = nil, by deadline: Moment,
         judge: (_ found: KubernetesObject, _ isOurs: Bool) -> WriteOutcome = { $1 ? .written($0.version) : .conflict }
     ) async -> WriteOutcome {
         await ensureConfigurationService(by: deadline)
         let write = KubernetesWrite(
-            place: names.dataObject(names.configuration), annotations: [annotation], manager: manager)
-        return await readModifyWrite(write.place, by: deadline) { found, isOurs in
+            objectID: names.dataObject(names.configuration), annotations: [annotation], fieldManager: manager)
+        return await readModifyWrite(write.objectID, by: deadline) { found, isOurs in
             if let found, let text = found.annotations[annotation.name], !isReplaceable(text) {
                 return .finish(judge(found, isOurs))
             }
@@ -158,21 +158,21 @@ extension KubernetesDCS {
 
     /// When kube-controller-manager starts, it deletes all Endpoints that have neither a Service nor this annotation. The
     /// leader's Endpoints must not have it, because Kubernetes does not mirror annotated Endpoints into EndpointSlices.
-    static let protection = KubernetesEntry("control-plane.alpha.kubernetes.io/leader", "{}")
+    static let protectionAnnotation = KubernetesMetadataEntry("control-plane.alpha.kubernetes.io/leader", "{}")
 
     /// Adds ``protection`` to objects that Patroni or an older version created. Every member does this, because the leader
     /// might be down or run one of those programs. Runs in the background, at most once per ttl.
     func protectEndpoints() {
         let exposed = names.endpointsWithoutTraffic.filter { place in
-            cached(place).map { $0.annotations[Self.protection.name] == nil } ?? false
+            cached(place).map { $0.annotations[Self.protectionAnnotation.name] == nil } ?? false
         }
-        guard !isControlClient, !exposed.isEmpty, nextProtection.map({ time.now >= $0 }) ?? true else { return }
-        nextProtection = time.now + timings.ttl
+        guard !isControlClient, !exposed.isEmpty, nextProtectionAttempt.map({ time.now >= $0 }) ?? true else { return }
+        nextProtectionAttempt = time.now + timings.ttl
         let deadline = time.now + timings.retryTimeout
         Task {
             for place in exposed {
                 do throws(DCSError) {
-                    _ = try await send(KubernetesWrite(place: place, annotations: []), if: .always, by: deadline)
+                    _ = try await send(KubernetesWrite(objectID: place, annotations: []), if: .always, by: deadline)
                 } catch {
                     logger.warning(
                         "could not protect Endpoints \"\(place.name)\" from kube-controller-manager: \(error)")
@@ -189,7 +189,7 @@ extension KubernetesDCS {
             namespace: namespace, name: names.configuration, labels: names.labelsJSON)
         let call = KubernetesRequest(
             method: .post, path: KubernetesResource.services.path(namespace),
-            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], expected: [.conflict, .forbidden])
+            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], expectedStatuses: [.conflict, .forbidden])
         do throws(DCSError) {
             _ = try await gateway.call(call, by: deadline)
             hasConfigurationService = true

@@ -12,7 +12,7 @@ import PatroniSupport
 /// Keeps the cluster state in annotations of ConfigMaps or Endpoints and of pods, and reads it from caches updated by
 /// watches.
 actor KubernetesDCS: DCSClient {
-    nonisolated let kind = "kubernetes"
+    nonisolated let dcsType = "kubernetes"
     nonisolated let capabilities: DCSCapabilities = .statusInLeaderObject
     nonisolated let changes: AsyncStream<DCSChange>
     nonisolated let time: any TimeSource
@@ -29,7 +29,7 @@ actor KubernetesDCS: DCSClient {
     var timings = DCSTimings()
 
     var caches: [KubernetesResource: KubernetesCache] = [:]
-    var streams: [KubernetesResource: KubernetesStream] = [:]
+    var watches: [KubernetesResource: KubernetesWatchState] = [:]
     var leader = ObservedLeader()
     /// The holder of the older lock, which members also take during a migration to a Lease.
     var olderLeader = ObservedLeader()
@@ -51,14 +51,14 @@ actor KubernetesDCS: DCSClient {
 
     /// The field manager for this process's claims. It also distinguishes them from those of an earlier process with
     /// the same member name.
-    let claimant: String
+    let initializeFieldManager: String
     /// The version that ``writeStatus`` last returned. It is returned again if the status is unchanged.
     var statusVersion: KeyVersion?
     /// Whether the headless Service that preserves the configuration Endpoints exists or is not permitted to be created
     /// (DCS-167).
     var hasConfigurationService = false
     /// The earliest time at which unprotected Endpoints are annotated again.
-    var nextProtection: Moment?
+    var nextProtectionAttempt: Moment?
     var isRemovingStaleLabels = false
     var hasWarnedOfMissingLabel = false
     var hasWarnedOfLongHistory = false
@@ -81,7 +81,7 @@ actor KubernetesDCS: DCSClient {
         self.cluster = cluster
         names = KubernetesNames(cluster, settings: settings)
         podLabels = PodLabels(settings: settings)
-        claimant = "patroni-\(member.text.prefix(60))-\(time.now.nanoseconds)"
+        initializeFieldManager = "patroni-\(member.text.prefix(60))-\(time.now.nanoseconds)"
         // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
         (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
@@ -93,8 +93,8 @@ actor KubernetesDCS: DCSClient {
     func close() async {
         isClosed = true
         expiryAlarm?.cancel()
-        for stream in streams.values { stream.task.cancel() }
-        streams = [:]
+        for stream in watches.values { stream.task.cancel() }
+        watches = [:]
         changeContinuation.finish()
         await gateway.close()
     }
@@ -130,9 +130,9 @@ actor KubernetesDCS: DCSClient {
     }
 
     /// Stores the response to a read or write that was sent when the cache's `changeCount` was `since`.
-    func confirm(_ object: KubernetesObject, as resource: KubernetesResource, since: Int) {
+    func applyResponse(_ object: KubernetesObject, as resource: KubernetesResource, since: Int) {
         let isRollback = caches[resource]?.isRollback(object, since: since) == true
-        if caches[resource, default: KubernetesCache()].confirm(object, since: since) { processCacheChanges() }
+        if caches[resource, default: KubernetesCache()].applyResponse(object, since: since) { processCacheChanges() }
         if isRollback { resynchronize() }
     }
 

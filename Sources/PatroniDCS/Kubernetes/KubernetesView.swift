@@ -72,35 +72,35 @@ struct KubernetesView: Sendable {
 /// The annotations that are written for each key.
 enum KubernetesAnnotations {
     /// Fields that are nil are left unchanged, and empty ones are deleted.
-    static func status(_ status: ClusterStatus) -> [KubernetesEntry] {
-        var out: [KubernetesEntry] = []
-        if let position = status.position { out.append(KubernetesEntry("optime", String(position.number))) }
+    static func status(_ status: ClusterStatus) -> [KubernetesMetadataEntry] {
+        var out: [KubernetesMetadataEntry] = []
+        if let position = status.position { out.append(KubernetesMetadataEntry("optime", String(position.number))) }
         let json = status.json
         if let slots = status.slots {
-            out.append(KubernetesEntry("slots", slots.isEmpty ? nil : json["slots"]?.text(.compact)))
+            out.append(KubernetesMetadataEntry("slots", slots.isEmpty ? nil : json["slots"]?.text(.compact)))
         }
         if let retained = status.retainedSlots {
             out.append(
-                KubernetesEntry("retain_slots", retained.isEmpty ? nil : json["retain_slots"]?.text(.spaced)))
+                KubernetesMetadataEntry("retain_slots", retained.isEmpty ? nil : json["retain_slots"]?.text(.spaced)))
         }
         return out
     }
 
-    static func failover(_ request: FailoverRequest?) -> [KubernetesEntry] {
+    static func failover(_ request: FailoverRequest?) -> [KubernetesMetadataEntry] {
         [
-            KubernetesEntry("leader", request?.leader?.text),
-            KubernetesEntry("member", request?.candidate?.text),
-            KubernetesEntry("scheduled_at", request?.scheduledAt?.iso),
+            KubernetesMetadataEntry("leader", request?.leader?.text),
+            KubernetesMetadataEntry("member", request?.candidate?.text),
+            KubernetesMetadataEntry("scheduled_at", request?.scheduledAt?.iso),
         ]
     }
 
     /// An empty state leaves the object without annotations.
-    static func sync(_ state: SyncState) -> [KubernetesEntry] {
+    static func sync(_ state: SyncState) -> [KubernetesMetadataEntry] {
         let standbys = state.standbys.map(\.text).sorted().joined(separator: ",")
         return [
-            KubernetesEntry("leader", state.leader?.text),
-            KubernetesEntry("quorum", state.leader == nil ? nil : String(state.quorum)),
-            KubernetesEntry("sync_standby", standbys.isEmpty ? nil : standbys),
+            KubernetesMetadataEntry("leader", state.leader?.text),
+            KubernetesMetadataEntry("quorum", state.leader == nil ? nil : String(state.quorum)),
+            KubernetesMetadataEntry("sync_standby", standbys.isEmpty ? nil : standbys),
         ]
     }
 }

@@ -77,10 +77,10 @@ package struct LabelMigration: Sendable {
                             + " kubernetes.tmp_role_label: \(temporaryLabel)")
                 }
             case .toRole:
-                let wanted = temporary == "primary" ? leaderValue : followerValue
-                if let temporary, ["primary", "replica"].contains(temporary), role != wanted {
+                let desired = temporary == "primary" ? leaderValue : followerValue
+                if let temporary, ["primary", "replica"].contains(temporary), role != desired {
                     lines.append(
-                        "\(pod.name) has \(roleLabel)=\(role ?? "nothing"), not \(wanted): restart it with the new values"
+                        "\(pod.name) has \(roleLabel)=\(role ?? "nothing"), not \(desired): restart it with the new values"
                     )
                 }
             }

@@ -22,7 +22,7 @@ struct LeaderRecord: Sendable, Hashable {
     /// count, and a renewal preserves the acquisition time (DCS-163).
     static func claim(
         by name: String, over last: LeaderRecord?, ttl: Duration, at time: WallTime
-    ) -> [KubernetesEntry] {
+    ) -> [KubernetesMetadataEntry] {
         let now = time.iso8601()
         let isSame = last?.leader == name
         // The count in a Lease is a 32-bit integer, so it restarts instead of overflowing.
@@ -30,11 +30,11 @@ struct LeaderRecord: Sendable, Hashable {
         // The count begins at zero for a record that never had a holder.
         let hadHolder = last.map { $0.leader != nil || $0.acquireTime != nil } ?? false
         return [
-            KubernetesEntry("leader", name),
-            KubernetesEntry("ttl", String(max(1, ttl.wholeSeconds))),
-            KubernetesEntry("renewTime", now),
-            KubernetesEntry("acquireTime", isSame ? last?.acquireTime ?? now : now),
-            KubernetesEntry("transitions", String(hadHolder && !isSame ? count + 1 : count)),
+            KubernetesMetadataEntry("leader", name),
+            KubernetesMetadataEntry("ttl", String(max(1, ttl.wholeSeconds))),
+            KubernetesMetadataEntry("renewTime", now),
+            KubernetesMetadataEntry("acquireTime", isSame ? last?.acquireTime ?? now : now),
+            KubernetesMetadataEntry("transitions", String(hadHolder && !isSame ? count + 1 : count)),
         ]
     }
 }
@@ -43,20 +43,20 @@ struct LeaderRecord: Sendable, Hashable {
 /// clocks of other hosts are irrelevant.
 struct ObservedLeader: Sendable, Hashable {
     private(set) var record = LeaderRecord([:])
-    private(set) var since: Moment?
+    private(set) var firstObservedAt: Moment?
 
     mutating func observe(_ annotations: [String: String], at now: Moment) {
         let seen = LeaderRecord(annotations)
-        if seen == record, since != nil { return }
+        if seen == record, firstObservedAt != nil { return }
         record = seen
-        since = now
+        firstObservedAt = now
     }
 
     /// Returns the time at which the lock expires, or nil if it has no holder.
     func expiry(ttl fallback: Duration) -> Moment? {
-        guard record.leader != nil, let since else { return nil }
+        guard record.leader != nil, let firstObservedAt else { return nil }
         let seconds = record.ttl.flatMap { Int64($0) } ?? 0
-        return since + (seconds > 0 && seconds < 1_000_000 ? .seconds(seconds) : fallback)
+        return firstObservedAt + (seconds > 0 && seconds < 1_000_000 ? .seconds(seconds) : fallback)
     }
 
     /// Returns the leader, or nil if there is none or the record has expired.

@@ -15,9 +15,9 @@ struct LeaseSpec: Sendable, Hashable {
     }
 
     /// Splits `written` into the `spec` of a Lease patch and the remaining annotations.
-    static func split(_ written: [KubernetesEntry]) -> (spec: JSONObject, rest: [KubernetesEntry]) {
+    static func split(_ written: [KubernetesMetadataEntry]) -> (spec: JSONObject, rest: [KubernetesMetadataEntry]) {
         var spec = JSONObject()
-        var rest: [KubernetesEntry] = []
+        var rest: [KubernetesMetadataEntry] = []
         for annotation in written {
             switch annotation.name {
             case "leader": spec["holderIdentity"] = JSON(annotation.value)

@@ -10,7 +10,7 @@ struct PodLabels: Sendable {
 
     /// Returns the labels for a member with the status `member`. The lock holder is labelled as the leader, regardless
     /// of the state of PostgreSQL.
-    func desired(for member: JSONObject, isLeader: Bool) -> [KubernetesEntry] {
+    func desired(for member: JSONObject, isLeader: Bool) -> [KubernetesMetadataEntry] {
         let state = member["state"]?.string
         let role = member["role"]?.string
         var label: String?
@@ -24,11 +24,11 @@ struct PodLabels: Sendable {
             label = role == MemberRole.replica.rawValue ? settings.followerLabelValue : role
             temporary = role
         }
-        var entries = [KubernetesEntry(settings.roleLabel, label)]
-        if let name = settings.temporaryRoleLabel { entries.append(KubernetesEntry(name, temporary)) }
+        var entries = [KubernetesMetadataEntry(settings.roleLabel, label)]
+        if let name = settings.temporaryRoleLabel { entries.append(KubernetesMetadataEntry(name, temporary)) }
         let isBootstrapping = state.map { Self.bootstrapStates.contains($0) } ?? false
         for bootstrap in settings.bootstrapLabels {
-            entries.append(KubernetesEntry(bootstrap.name, isBootstrapping ? bootstrap.value : nil))
+            entries.append(KubernetesMetadataEntry(bootstrap.name, isBootstrapping ? bootstrap.value : nil))
         }
         return entries
     }
@@ -40,14 +40,14 @@ struct PodLabels: Sendable {
 
     /// Returns the leader labels to remove from the pod of a member that is not the leader, whose own agent might be
     /// dead. The result is empty if there are none.
-    func stale(in labels: [String: String]) -> [KubernetesEntry] {
-        var entries: [KubernetesEntry] = []
+    func staleLeaderLabels(in labels: [String: String]) -> [KubernetesMetadataEntry] {
+        var entries: [KubernetesMetadataEntry] = []
         let leaders = [settings.leaderLabelValue, settings.standbyLeaderLabelValue]
         if let value = labels[settings.roleLabel], leaders.contains(value), value != settings.followerLabelValue {
-            entries.append(KubernetesEntry(settings.roleLabel, nil))
+            entries.append(KubernetesMetadataEntry(settings.roleLabel, nil))
         }
         if let name = settings.temporaryRoleLabel, labels[name] == MemberRole.primary.rawValue {
-            entries.append(KubernetesEntry(name, nil))
+            entries.append(KubernetesMetadataEntry(name, nil))
         }
         return entries
     }

@@ -30,7 +30,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     private var permanentFailure: DCSError?
     private var failure: DCSError?
     /// Whether the last attempt had so little time that its failure is no evidence about the server.
-    private var isCutShort = false
+    private var wasLastAttemptTooShort = false
     private var requestedDelay: Duration = .zero
 
     /// `tries` gives the number of attempts per server that must fit before the deadline, for one server, two servers,
@@ -53,11 +53,11 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         }
         if now >= deadline || isCancelled { return .giveUp(failure) }
         guard let server = remainingServers?.popFirst() else {
-            isCutShort = false
+            wasLastAttemptTooShort = false
             return .findServers(by: now + (deadline - now) / 2)
         }
         let end = min(deadline, now + attemptTimeout)
-        isCutShort = end - now < .milliseconds(500)
+        wasLastAttemptTooShort = end - now < .milliseconds(500)
         return .send(server, until: end)
     }
 
@@ -82,7 +82,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
 
     private mutating func record(_ failure: DCSError, _ wait: Duration?) {
         // An attempt that was cut short must not hide an earlier, more informative failure.
-        if !isCutShort || self.failure == nil { self.failure = failure }
+        if !wasLastAttemptTooShort || self.failure == nil { self.failure = failure }
         requestedDelay = wait ?? .zero
     }
 }

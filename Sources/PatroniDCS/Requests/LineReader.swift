@@ -3,7 +3,7 @@
 struct LineReader: Sendable {
     private var buffer: [UInt8] = []
     /// The maximum line length. No DCS accepts objects larger than 1.5 MiB.
-    private static let limit = 8 << 20
+    private static let maximumLineLength = 8 << 20
 
     /// Returns the complete, non-empty lines. Data that exceeds the limit is returned as it is, and the caller rejects
     /// it as malformed.
@@ -14,7 +14,7 @@ struct LineReader: Sendable {
             if end > 0 { lines.append(Array(buffer[..<end])) }
             buffer.removeSubrange(...end)
         }
-        return buffer.count > Self.limit ? lines + finish() : lines
+        return buffer.count > Self.maximumLineLength ? lines + finish() : lines
     }
 
     /// Returns the last line if it has no trailing newline.

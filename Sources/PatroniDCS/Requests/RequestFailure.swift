@@ -6,12 +6,12 @@ import PatroniHTTP
 
 /// A definite response: the server either applied the request or reported a failed condition.
 @dynamicMemberLookup
-struct RetriedResponse<Answer: Sendable>: Sendable {
-    var value: Answer
+struct RetriedResponse<Response: Sendable>: Sendable {
+    var value: Response
     /// Whether an earlier attempt of the same request might have been applied and might explain this response.
     var wasRepeated: Bool
 
-    subscript<Part>(dynamicMember part: KeyPath<Answer, Part>) -> Part { value[keyPath: part] }
+    subscript<Part>(dynamicMember part: KeyPath<Response, Part>) -> Part { value[keyPath: part] }
 }
 
 /// The reason why one attempt at one server failed.

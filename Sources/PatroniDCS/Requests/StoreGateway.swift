@@ -43,11 +43,11 @@ extension DCSGateway {
                     attempts.beginRound(servers, at: time.now)
                     isFirst = true
                 case .send(let server, let end):
-                    let answer = try await send(server, end)
+                    let response = try await send(server, end)
                     // A response from the first server changes nothing, because a concurrent request might have found a
                     // better server since.
                     if !isFirst { prefer(server) }
-                    return RetriedResponse(value: answer, wasRepeated: attempts.mightHaveBeenApplied)
+                    return RetriedResponse(value: response, wasRepeated: attempts.mightHaveBeenApplied)
                 case .wait(let pause, let least):
                     handleFailedRound()
                     await time.sleep(until: min(deadline, time.now + max(time.jittered(pause), least)))

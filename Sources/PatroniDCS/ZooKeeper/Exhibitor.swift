@@ -48,8 +48,8 @@ actor Exhibitor {
         hosts += settings.hosts.filter { !hosts.contains($0) }
         for host in hosts {
             let url = "http://\(Endpoint(host: host, port: settings.port))/exhibitor/v1/cluster/list"
-            guard let answer = try? await http.send(HTTPRequest(.get, url), by: time.now + Self.timeout),
-                let json = answer.json, let port = json["port"]?.int,
+            guard let response = try? await http.send(HTTPRequest(.get, url), by: time.now + Self.timeout),
+                let json = response.json, let port = json["port"]?.int,
                 let names = json["servers"]?.array?.compactMap(\.string), !names.isEmpty
             else { continue }
             knownServers = names.sorted().map { Endpoint(host: $0, port: Int(port)) }

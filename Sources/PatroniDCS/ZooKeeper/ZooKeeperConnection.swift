@@ -48,10 +48,10 @@ final class ZooKeeperConnection: Sendable {
         let message = try await line.exchange([hello.bytes], by: deadline)[0]
         let granted: ZooKeeperSession
         do throws(RecordError) {
-            var answer = RecordReader(message)
-            _ = try answer.int()
-            let validity = Duration.milliseconds(Int64(try answer.int()))
-            granted = ZooKeeperSession(number: try answer.long(), password: try answer.data(), validity: validity)
+            var response = RecordReader(message)
+            _ = try response.int()
+            let validity = Duration.milliseconds(Int64(try response.int()))
+            granted = ZooKeeperSession(number: try response.long(), password: try response.data(), validity: validity)
         } catch { throw line.malformedResponse }
         if granted.validity <= .zero {
             line.close()
@@ -90,13 +90,13 @@ final class ZooKeeperConnection: Sendable {
 
     /// Returns successful responses and errors about a node's existence or version. Throws all other errors.
     func send(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperResponse] {
-        let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.grants) }
-        var answers: [ZooKeeperResponse] = []
+        let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.aclEntries) }
+        var responses: [ZooKeeperResponse] = []
         for (request, message) in zip(requests, try await channel.exchange(messages, by: deadline)) {
-            do throws(RecordError) { answers.append(try request.read(message)) } catch { throw channel.malformedResponse }
+            do throws(RecordError) { responses.append(try request.read(message)) } catch { throw channel.malformedResponse }
         }
-        for answer in answers where answer.error != 0 {
-            switch ZooKeeperError(rawValue: answer.error) {
+        for response in responses where response.error != 0 {
+            switch ZooKeeperError(rawValue: response.error) {
             case .noNode, .wrongVersion, .exists, .notEmpty: break
             case .denied, .unknownLogin:
                 throw .refused(
@@ -105,10 +105,10 @@ final class ZooKeeperConnection: Sendable {
             // The next connection determines the state of the session.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
                 channel.close()
-                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(answer.error)"))
+                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(response.error)"))
             }
         }
-        return answers
+        return responses
     }
 
     /// Closes the connection and leaves the session open.

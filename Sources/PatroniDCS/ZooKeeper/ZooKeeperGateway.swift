@@ -23,13 +23,13 @@ actor ZooKeeperGateway: DCSGateway {
     /// Selects the server. It is incremented when the server fails.
     private var serverIndex: Int
     private var current: Endpoint?
-    private(set) var generation = 0
+    private(set) var serverSwitchCount = 0
 
     private var connection: ZooKeeperConnection?
     private var session: ZooKeeperSession?
     private var ttl = DCSTimings().ttl
     /// Whether keys might be attached to the session. It must then outlive this process, which might be restarting.
-    private var isSessionKept = false
+    private var mustKeepSession = false
     private var isOpening = false
 
     init(_ settings: ZooKeeperSettings, seed: Int, time: any TimeSource, logger: Logger) throws(HTTPFailure) {
@@ -52,8 +52,8 @@ actor ZooKeeperGateway: DCSGateway {
         try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await acquireConnectionLock(by: end)
             defer { isOpening = false }
-            if !isSessionKept { await connection?.closeSession(by: end) }
-            (session, self.ttl, isSessionKept) = (nil, ttl, true)
+            if !mustKeepSession { await connection?.closeSession(by: end) }
+            (session, self.ttl, mustKeepSession) = (nil, ttl, true)
             let granted = try await open(by: end).session
             return SessionGrant(id: granted.id, validity: granted.validity, revision: nil)
         }.value
@@ -114,7 +114,7 @@ actor ZooKeeperGateway: DCSGateway {
     }
 
     func close() async {
-        if isSessionKept { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
+        if mustKeepSession { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
         connection = nil
     }
 
@@ -142,13 +142,13 @@ actor ZooKeeperGateway: DCSGateway {
         do throws(RequestFailure) {
             var found = try await connect(server, session, by: deadline)
             if found == nil {
-                (session, isSessionKept) = (nil, false)
+                (session, mustKeepSession) = (nil, false)
                 found = try await connect(server, nil, by: deadline)
             }
             guard let found else {
                 throw .notApplied(DCSError(.unavailable, "zookeeper \(server): it makes no session"))
             }
-            if server != current { (current, generation) = (server, generation + 1) }
+            if server != current { (current, serverSwitchCount) = (server, serverSwitchCount + 1) }
             (connection, session) = (found, found.session)
             return found
         } catch {

@@ -12,7 +12,7 @@ import Synchronization
 final class ZooKeeperChannel: Sendable {
     private struct PendingBatch {
         var outstandingCount: Int
-        var answers: [[UInt8]] = []
+        var responses: [[UInt8]] = []
         var continuation: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>
     }
 
@@ -23,7 +23,7 @@ final class ZooKeeperChannel: Sendable {
         var pendingBatches: [PendingBatch] = []
         /// The sequence numbers of the requests that are still waiting.
         var waiting: Set<Int> = []
-        var count = 0
+        var lastRequestNumber = 0
     }
 
     let server: Endpoint
@@ -65,9 +65,9 @@ final class ZooKeeperChannel: Sendable {
     /// Sends all messages and waits for one response to each.
     func exchange(_ messages: [[UInt8]], by deadline: Moment) async throws(RequestFailure) -> [[UInt8]] {
         let number = state.withLock { state in
-            state.count += 1
-            state.waiting.insert(state.count)
-            return state.count
+            state.lastRequestNumber += 1
+            state.waiting.insert(state.lastRequestNumber)
+            return state.lastRequestNumber
         }
         let alarm = time.alarm(at: deadline) { [weak self] in self?.handleTimeout(number) }
         defer {
@@ -103,11 +103,11 @@ final class ZooKeeperChannel: Sendable {
         case .success(let bytes):
             let answered = state.withLock { state -> PendingBatch? in
                 guard !state.pendingBatches.isEmpty else { return nil }
-                state.pendingBatches[0].answers.append(bytes)
+                state.pendingBatches[0].responses.append(bytes)
                 state.pendingBatches[0].outstandingCount -= 1
                 return state.pendingBatches[0].outstandingCount == 0 ? state.pendingBatches.removeFirst() : nil
             }
-            if let answered { answered.continuation.resume(returning: .success(answered.answers)) }
+            if let answered { answered.continuation.resume(returning: .success(answered.responses)) }
         }
     }
 
@@ -119,6 +119,6 @@ final class ZooKeeperChannel: Sendable {
         }
         connection?.close()
         eventContinuation.finish()
-        for question in questions { question.continuation.resume(returning: .failure(failure)) }
+        for request in questions { request.continuation.resume(returning: .failure(failure)) }
     }
 }

@@ -59,30 +59,30 @@ struct RecordReader: Sendable {
 /// A node's metadata.
 struct NodeState: Sendable, Hashable {
     /// The IDs of the transactions that created the node and that last modified it.
-    var created: Int64
-    var written: Int64
+    var creationZxid: Int64
+    var modificationZxid: Int64
     /// The number of writes since the node was created.
     var version: Int32
     /// The total number of child nodes ever created.
     var childCreations: Int64
     /// The session that owns an ephemeral node, or zero for a persistent node.
-    var owner: Int64
+    var ephemeralOwner: Int64
     /// The last transaction that created or deleted a child node.
-    var childrenChanged: Int64
+    var childrenChangeZxid: Int64
 
     init(_ reader: inout RecordReader) throws(RecordError) {
-        created = try reader.long()
-        written = try reader.long()
+        creationZxid = try reader.long()
+        modificationZxid = try reader.long()
         // Skip two timestamps.
         _ = (try reader.long(), try reader.long())
         version = try reader.int()
         let childChanges = Int64(try reader.int())
         _ = try reader.int()
-        owner = try reader.long()
+        ephemeralOwner = try reader.long()
         _ = try reader.int()
         let children = Int64(try reader.int())
         // The changes are creations plus deletions, and the children are creations minus deletions.
         childCreations = (childChanges + children) / 2
-        childrenChanged = try reader.long()
+        childrenChangeZxid = try reader.long()
     }
 }

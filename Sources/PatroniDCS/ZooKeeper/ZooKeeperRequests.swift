@@ -50,7 +50,7 @@ struct ZooKeeperResponse: Sendable {
 }
 
 extension ZooKeeperRequest {
-    func message(_ number: Int32, _ grants: [ZooKeeperSettings.Grant]) -> [UInt8] {
+    func message(_ number: Int32, _ grants: [ZooKeeperSettings.ACLEntry]) -> [UInt8] {
         var writer = RecordWriter()
         writer.int(number)
         writer.int(opcode)
@@ -88,20 +88,20 @@ extension ZooKeeperRequest {
     func read(_ message: [UInt8]) throws(RecordError) -> ZooKeeperResponse {
         var body = RecordReader(message)
         _ = try body.int()
-        var answer = ZooKeeperResponse(revision: try body.long(), error: try body.int())
-        if answer.error != 0 { return answer }
+        var response = ZooKeeperResponse(revision: try body.long(), error: try body.int())
+        if response.error != 0 { return response }
         switch self {
-        case .state: answer.state = try NodeState(&body)
+        case .state: response.state = try NodeState(&body)
         case .value:
-            answer.value = try body.text()
-            answer.state = try NodeState(&body)
+            response.value = try body.text()
+            response.state = try NodeState(&body)
         case .children:
-            answer.children = try body.texts()
-            answer.state = try NodeState(&body)
-        case .change: answer.error = try Self.error(in: &body)
+            response.children = try body.texts()
+            response.state = try NodeState(&body)
+        case .change: response.error = try Self.error(in: &body)
         case .closeSession: break
         }
-        return answer
+        return response
     }
 
     /// Returns the error of a transaction. The response has one result per change. If one change failed, all results
@@ -129,7 +129,7 @@ extension ZooKeeperChange {
         ZooKeeperRequest.writeHead(&writer, kind, isLast: false)
     }
 
-    fileprivate func write(_ writer: inout RecordWriter, _ grants: [ZooKeeperSettings.Grant]) {
+    fileprivate func write(_ writer: inout RecordWriter, _ grants: [ZooKeeperSettings.ACLEntry]) {
         switch self {
         case .create(let path, let value, let isEphemeral):
             Self.write(&writer, path, value, grants, flags: isEphemeral ? 1 : 0)
@@ -145,7 +145,7 @@ extension ZooKeeperChange {
     }
 
     private static func write(
-        _ writer: inout RecordWriter, _ path: String, _ value: String, _ grants: [ZooKeeperSettings.Grant], flags: Int32
+        _ writer: inout RecordWriter, _ path: String, _ value: String, _ grants: [ZooKeeperSettings.ACLEntry], flags: Int32
     ) {
         writer.text(path)
         writer.text(value)

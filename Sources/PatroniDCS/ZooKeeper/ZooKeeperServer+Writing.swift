@@ -26,10 +26,10 @@ extension ZooKeeperServer {
                 try await makeDirectory(isUrgent, deadline)
                 continue
             }
-            let answer = try await gateway.send(
+            let response = try await gateway.send(
                 [.change(changes)], in: write.session, isUrgent: isUrgent, by: deadline)
-            guard let result = answer.value?.first else { return .sessionLost }
-            wasRepeated = wasRepeated || answer.wasRepeated
+            guard let result = response.value?.first else { return .sessionLost }
+            wasRepeated = wasRepeated || response.wasRepeated
             if result.error == 0 { return .done(revision: result.revision, hasChanged: true) }
             // Another client wrote first, so read the nodes again and retry.
         }
@@ -46,9 +46,9 @@ extension ZooKeeperServer {
         // `preconditions`).
         let directories = Set([directory] + keys.flatMap(directoriesAbove)).sorted()
         let paths = directories + keys
-        let answers = try await send(
+        let responses = try await send(
             directories.map { .state($0) } + keys.map { .value($0) }, isUrgent: isUrgent, by: deadline)
-        return ZooKeeperNodeSnapshot(revision: answers[0].revision, nodes: Self.existing(paths, answers))
+        return ZooKeeperNodeSnapshot(revision: responses[0].revision, nodes: Self.existing(paths, responses))
     }
 
     private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
@@ -56,16 +56,16 @@ extension ZooKeeperServer {
         var seen = ZooKeeperNodeSnapshot(revision: 0, nodes: [:])
         var next = [top]
         while !next.isEmpty {
-            let answers = try await send(next.map { .children($0) }, isUrgent: isUrgent, by: deadline)
-            seen.revision = answers[0].revision
-            seen.nodes.merge(Self.existing(next, answers)) { $1 }
-            next = zip(next, answers).flatMap { path, answer in answer.children.map { "\(path)/\($0)" } }
+            let responses = try await send(next.map { .children($0) }, isUrgent: isUrgent, by: deadline)
+            seen.revision = responses[0].revision
+            seen.nodes.merge(Self.existing(next, responses)) { $1 }
+            next = zip(next, responses).flatMap { path, response in response.children.map { "\(path)/\($0)" } }
         }
         return seen
     }
 
-    private static func existing(_ paths: [String], _ answers: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
-        Dictionary(zip(paths, answers).filter { $1.state != nil }, uniquingKeysWith: { $1 })
+    private static func existing(_ paths: [String], _ responses: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
+        Dictionary(zip(paths, responses).filter { $1.state != nil }, uniquingKeysWith: { $1 })
     }
 
     /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. The client
@@ -79,9 +79,9 @@ extension ZooKeeperServer {
         var missing = [directory]
         while let path = missing.last {
             let change = ZooKeeperRequest.change([.create(path, "", isEphemeral: false)])
-            let answer = try await send([change], isUrgent: isUrgent, by: deadline)[0]
+            let response = try await send([change], isUrgent: isUrgent, by: deadline)[0]
             // The directory was created or already exists.
-            guard answer.error == ZooKeeperError.noNode.rawValue else {
+            guard response.error == ZooKeeperError.noNode.rawValue else {
                 missing.removeLast()
                 continue
             }
@@ -139,7 +139,7 @@ extension ZooKeeperServer {
     private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.key)]?.state else { return [] }
         let check = ZooKeeperChange.check(path(write.key), version: state.version)
-        guard state.owner != 0, let creations = seen.nodes[directory]?.state?.childCreations else { return [check] }
+        guard state.ephemeralOwner != 0, let creations = seen.nodes[directory]?.state?.childCreations else { return [check] }
         let markerPrefix = "\(directory)/turn-"
         return [
             .createSequential(markerPrefix), .delete(markerPrefix + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),

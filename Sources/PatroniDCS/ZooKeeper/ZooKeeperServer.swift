@@ -8,8 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class ZooKeeperServer: KeyServer {
-    let kind = "zookeeper"
-    let abilities = DCSCapabilities.transactions
+    let dcsType = "zookeeper"
+    let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
     /// Constant, because this backend does not track the leader of its servers.
     let term = 0
@@ -27,7 +27,7 @@ final class ZooKeeperServer: KeyServer {
         directory = root + path.prefix.dropLast()
     }
 
-    var generation: Int { get async { await gateway.generation } }
+    var serverSwitchCount: Int { get async { await gateway.serverSwitchCount } }
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         try await gateway.createSession(ttl, isUrgent: isUrgent, by: deadline)
@@ -55,9 +55,9 @@ final class ZooKeeperServer: KeyServer {
     func send(
         _ requests: [ZooKeeperRequest], isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> [ZooKeeperResponse] {
-        let answers = try await gateway.send(requests, isUrgent: isUrgent, by: deadline).value
-        guard let answers else { throw DCSError(.unavailable, "zookeeper: the session has ended") }
-        return answers
+        let responses = try await gateway.send(requests, isUrgent: isUrgent, by: deadline).value
+        guard let responses else { throw DCSError(.unavailable, "zookeeper: the session has ended") }
+        return responses
     }
 
     /// Reads a consistent snapshot. ZooKeeper reads one node at a time, so the read is repeated if any node has changed
@@ -69,29 +69,29 @@ final class ZooKeeperServer: KeyServer {
         let ownLists = ["", "/" + Self.directories[0], "/" + Self.directories[1]]
         while true {
             var lists = ownLists
-            var answers = try await ask([first] + lists.map { .children(directory + $0, watch: watch) })
-            let revision = answers[0].revision
+            var responses = try await ask([first] + lists.map { .children(directory + $0, watch: watch) })
+            let revision = responses[0].revision
             // If all groups of a Citus cluster are read, each group is a directory with the same keys.
-            let groups = answers[1].children.filter { CitusGroup.number($0) != nil }
+            let groups = responses[1].children.filter { CitusGroup.number($0) != nil }
             if !groups.isEmpty {
                 let more = groups.flatMap { group in ownLists.map { "/\(group)\($0)" } }
-                answers += try await ask(more.map { .children(directory + $0, watch: watch) })
+                responses += try await ask(more.map { .children(directory + $0, watch: watch) })
                 lists += more
             }
             var names: [String] = []
-            for (list, answer) in zip(lists, answers.dropFirst()) {
-                let keys = answer.children.filter {
+            for (list, response) in zip(lists, responses.dropFirst()) {
+                let keys = response.children.filter {
                     !Self.directories.contains($0) && !(list.isEmpty && groups.contains($0))
                 }
                 names += keys.map { "\(list)/\($0)" }
             }
             let values = names.isEmpty ? [] : try await ask(names.map { .value(directory + $0, watch: watch) })
             let isConsistent =
-                answers.dropFirst().allSatisfy { $0.state?.childrenChanged ?? 0 <= revision }
-                && values.allSatisfy { $0.state?.written ?? .max <= revision }
+                responses.dropFirst().allSatisfy { $0.state?.childrenChangeZxid ?? 0 <= revision }
+                && values.allSatisfy { $0.state?.modificationZxid ?? .max <= revision }
             guard isConsistent else { continue }
             var keys: [String: StoredKey] = [:]
-            for (name, answer) in zip(names, values) { keys[String(name.dropFirst())] = ExistingKey(answer)?.stored }
+            for (name, response) in zip(names, values) { keys[String(name.dropFirst())] = ExistingKey(response)?.stored }
             return KeySnapshot(keys: keys, revision: revision)
         }
     }
@@ -135,16 +135,16 @@ final class ZooKeeperServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) async {}
+    func applyTimings(_ timings: DCSTimings) async {}
     func close() async { await gateway.close() }
 }
 
 extension ExistingKey {
-    init?(_ answer: ZooKeeperResponse) {
-        guard let state = answer.state else { return nil }
-        let session = state.owner == 0 ? nil : ZooKeeperSession.id(state.owner)
+    init?(_ response: ZooKeeperResponse) {
+        guard let state = response.state else { return nil }
+        let session = state.ephemeralOwner == 0 ? nil : ZooKeeperSession.id(state.ephemeralOwner)
         self.init(
-            StoredKey(value: answer.value, version: KeyVersion(state.written), session: session),
-            creationRevision: state.created)
+            StoredKey(value: response.value, version: KeyVersion(state.modificationZxid), session: session),
+            creationRevision: state.creationZxid)
     }
 }

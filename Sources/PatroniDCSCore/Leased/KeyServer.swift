@@ -10,10 +10,10 @@ import PatroniSupport
 /// Every call returns by its deadline. `isUrgent` is false if a delay is harmless. Such calls are retried less often
 /// after an outage.
 package protocol KeyServer: Sendable {
-    var kind: String { get }
-    var abilities: DCSCapabilities { get }
+    var dcsType: String { get }
+    var capabilities: DCSCapabilities { get }
     /// Increases whenever the client switches to another server.
-    var generation: Int { get async }
+    var serverSwitchCount: Int { get async }
     /// Increases when the DCS servers elect a new leader or are replaced by another cluster. Earlier responses from a
     /// single server are then no longer evidence that the cache is current.
     var term: Int { get async }
@@ -41,7 +41,7 @@ package protocol KeyServer: Sendable {
         from revision: Int64, attempt: Int, by deadline: Moment, _ handle: (KeyWatchMessage) -> Bool
     ) async throws(DCSError)
 
-    func use(_ timings: DCSTimings) async
+    func applyTimings(_ timings: DCSTimings) async
     func close() async
 }
 

@@ -9,7 +9,7 @@ import PatroniSupport
 /// A server's revision, from the response to a request that was sent at `moment`.
 struct ObservedRevision: Sendable, Hashable {
     var revision: Int64
-    var moment: Moment
+    var sentAt: Moment
     /// The revision of the cache at `moment`.
     var cachedRevision: Int64
 }
@@ -51,7 +51,7 @@ extension LeasedKeys {
         if seen.revision < seen.cachedRevision { return cache.markUnconfirmed() }
         if await hasRecentQuorumConfirmation() {
             if (cache.revision ?? 0) < seen.revision { await time.sleep(until: time.now + Self.eventGracePeriod) }
-            if (cache.revision ?? 0) >= seen.revision { return cache.confirm(seen.moment) }
+            if (cache.revision ?? 0) >= seen.revision { return cache.confirm(seen.sentAt) }
         }
         _ = try await newestKeys(by: deadline)
     }

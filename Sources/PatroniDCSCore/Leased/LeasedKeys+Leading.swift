@@ -19,7 +19,7 @@ extension LeasedKeys {
         // Calls are serialized, because two concurrent calls would each create a session.
         while isSessionBusy {
             guard time.now < deadline else {
-                throw DCSError(.unreachable, "\(kind): no answer about the session in time")
+                throw DCSError(.unreachable, "\(dcsType): no answer about the session in time")
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }
@@ -34,12 +34,12 @@ extension LeasedKeys {
             if let grant = try await server.renewSession(id, isUrgent: !isFollower, by: deadline) {
                 await restartWatchIfServerChanged()
                 session.recordRenewal(id, sent: sent, validity: grant.validity)
-                observedRevision = grant.revision.map { ObservedRevision(revision: $0, moment: sent, cachedRevision: known) }
+                observedRevision = grant.revision.map { ObservedRevision(revision: $0, sentAt: sent, cachedRevision: known) }
                 return id
             }
-            logger.info("\(kind): session \(id) has expired")
+            logger.info("\(dcsType): session \(id) has expired")
             session.markLost()
-        case .create(let wanted): ttl = wanted
+        case .create(let desired): ttl = desired
         }
         let grant = try await server.createSession(ttl, isUrgent: !isFollower, by: deadline)
         await restartWatchIfServerChanged()
@@ -60,7 +60,7 @@ extension LeasedKeys {
     /// followed by a quorum read, and it counts only if the DCS leader did not change in between.
     package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
         do throws(DCSError) {
-            for _ in 0..<Self.attempts {
+            for _ in 0..<Self.maximumRenewalAttempts {
                 let term = await server.term
                 let session = try await keepSessionAlive(isForced: true, by: deadline)
                 let validity = self.session.validity
@@ -74,10 +74,10 @@ extension LeasedKeys {
             return .unknown(error)
         }
         return .unknown(
-            DCSError(.unavailable, "\(kind): its servers change their leader faster than a session is renewed"))
+            DCSError(.unavailable, "\(dcsType): its servers change their leader faster than a session is renewed"))
     }
 
-    private static var attempts: Int { 5 }
+    private static var maximumRenewalAttempts: Int { 5 }
 
     /// Confirms a leader key that was written under a previously renewed session. The lock is valid for the granted
     /// time only if the DCS is still in `term`. Otherwise the session is renewed again.
@@ -89,7 +89,7 @@ extension LeasedKeys {
 
     /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
     /// moved to the current one.
-    private func claimLeaderKey(_ name: String, _ claim: LeaderClaim, by deadline: Moment) async -> LeaderLockResponse {
+    private func claimLeaderKey(_ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment) async -> LeaderLockResponse {
         let key = ClusterKey.leader
         var failedAttempts = 0
         do throws(DCSError) {
@@ -121,14 +121,14 @@ extension LeasedKeys {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(kind): the leader key changes faster than it can be taken"))
+        return .unknown(DCSError(.unavailable, "\(dcsType): the leader key changes faster than it can be taken"))
     }
 
     package func takeOver(
         _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
         by deadline: Moment
     ) async -> LeaderLockResponse {
-        guard let holder, !abilities.contains(.transactions) else {
+        guard let holder, !capabilities.contains(.transactions) else {
             return await takeLeaderKey(name, ifKey: key, is: .version(version), writing: value, by: deadline)
         }
         return switch await put(key, value, underSession: false, if: .version(version), by: deadline) {
@@ -165,7 +165,7 @@ extension LeasedKeys {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(kind): the new session is lost already"))
+        return .unknown(DCSError(.unavailable, "\(dcsType): the new session is lost already"))
     }
 
     /// Deletes the leader key only at its current version. The request might arrive after the caller has timed out. By
@@ -192,6 +192,6 @@ extension LeasedKeys {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(kind): the leader key changes faster than it can be released"))
+        return .unknown(DCSError(.unavailable, "\(dcsType): the leader key changes faster than it can be released"))
     }
 }

@@ -20,7 +20,7 @@ extension LeasedKeys {
         }
         await confirmWithSession(by: deadline)
         // The leader renews immediately after this read, which either confirms the cache or shows that it is stale.
-        if cache.isFresh(time.now, within: session.interval + .seconds(2)) { return cache.keys }
+        if cache.isFresh(time.now, within: session.renewalInterval + .seconds(2)) { return cache.keys }
         return try await readFromServer(by: deadline)
     }
 
@@ -69,7 +69,7 @@ extension LeasedKeys {
         Task {
             await time.sleep(until: time.now + Self.eventDelay * 5)
             guard number == streamNumber, heard == receivedMessageCount, !isClosed else { return }
-            logger.info("\(kind): the watch has missed something, starting it anew")
+            logger.info("\(dcsType): the watch has missed something, starting it anew")
             restartWatch()
         }
     }
@@ -77,10 +77,10 @@ extension LeasedKeys {
     // MARK: Watch stream
 
     func startWatch() {
-        guard watch == nil, !isClosed else { return }
+        guard watchTask == nil, !isClosed else { return }
         streamNumber += 1
         let number = streamNumber
-        watch = Task { [weak self] in
+        watchTask = Task { [weak self] in
             var failures = 0
             while !Task.isCancelled {
                 guard let self else { return }
@@ -96,8 +96,8 @@ extension LeasedKeys {
     }
 
     func stopWatching() {
-        watch?.cancel()
-        watch = nil
+        watchTask?.cancel()
+        watchTask = nil
         streamNumber += 1
         isStreaming = false
         cache.markUnconfirmed()
@@ -119,7 +119,7 @@ extension LeasedKeys {
                 _ = try await readFromServer(isNewest: quorumConfirmation != nil, by: deadline)
                 guard number == streamNumber else { return 0 }
             }
-            watchGeneration = await server.generation
+            serverSwitchCountAtWatchStart = await server.serverSwitchCount
             try await server.watch(from: (cache.revision ?? 0) + 1, attempt: failures, by: deadline) { message in
                 guard number == streamNumber, handle(message) else { return false }
                 receivedMessage = true
@@ -149,7 +149,7 @@ extension LeasedKeys {
             receivedMessageCount += 1
             for change in cache.replace(reading.keys, at: reading.revision, isNewest: false) { changeContinuation.yield(change) }
         case .ended(let reason, let isCompacted):
-            logger.info("\(kind): the watch ended: \(reason)")
+            logger.info("\(dcsType): the watch ended: \(reason)")
             if isCompacted {
                 cache.invalidate()
                 changeContinuation.yield(.eventsMissed)

@@ -22,7 +22,7 @@ extension LeasedKeys {
                 case .sessionLost:
                     self.session.markLost()
                     if hasRenewedSession {
-                        throw DCSError(.unavailable, "\(kind): the new session is lost already")
+                        throw DCSError(.unavailable, "\(dcsType): the new session is lost already")
                     }
                     hasRenewedSession = true
                 }
@@ -47,6 +47,6 @@ extension LeasedKeys {
 
     /// Restarts the watch if the client has switched to another server.
     func restartWatchIfServerChanged() async {
-        if watch != nil, await server.generation != watchGeneration { restartWatch() }
+        if watchTask != nil, await server.serverSwitchCount != serverSwitchCountAtWatchStart { restartWatch() }
     }
 }

@@ -9,8 +9,8 @@ import PatroniSupport
 /// The key backend for a DCS with sessions, revisions and a change history. The simulator runs the same client against
 /// a model of the servers.
 package actor LeasedKeys: KeyBackend {
-    package nonisolated let kind: String
-    package nonisolated var abilities: DCSCapabilities { server.abilities }
+    package nonisolated let dcsType: String
+    package nonisolated var capabilities: DCSCapabilities { server.capabilities }
     package nonisolated let changes: AsyncStream<DCSChange>
     nonisolated let time: any TimeSource
     package nonisolated let server: any KeyServer
@@ -27,7 +27,7 @@ package actor LeasedKeys: KeyBackend {
     var observedRevision: ObservedRevision?
     /// The last comparison of the cache with a quorum read.
     var quorumConfirmation: QuorumConfirmation?
-    var watch: Task<Void, Never>?
+    var watchTask: Task<Void, Never>?
     /// The sequence number of the current stream. Messages from earlier streams are ignored.
     var streamNumber = 0
     /// Whether a server has accepted the current stream and the stream has not ended.
@@ -35,14 +35,14 @@ package actor LeasedKeys: KeyBackend {
     /// The number of messages with events, across all streams.
     var receivedMessageCount = 0
     /// The value of the server's `generation` when the stream was opened.
-    var watchGeneration = 0
+    var serverSwitchCountAtWatchStart = 0
     var isClosed = false
 
     package init(
         _ server: any KeyServer, timings: DCSTimings, isControlClient: Bool = false, time: any TimeSource, logger: Logger
     ) {
         self.server = server
-        kind = server.kind
+        dcsType = server.dcsType
         session = KeySession(timings, reducesRenewals: server.supportsCacheValidation)
         self.isControlClient = isControlClient
         self.time = time
@@ -91,9 +91,9 @@ package actor LeasedKeys: KeyBackend {
 
     // MARK: Lifecycle
 
-    package func use(_ timings: DCSTimings) async {
+    package func applyTimings(_ timings: DCSTimings) async {
         session.use(timings)
-        await server.use(timings)
+        await server.applyTimings(timings)
     }
 
     package func close() async {

@@ -30,8 +30,8 @@ package enum WriteCondition: Sendable, Hashable {
 /// The outcome is `conflict` only if the DCS reported a conflict. If a response is lost, the backend tries to determine
 /// the outcome of the write until the deadline, and reports `unknown` if it cannot.
 package protocol KeyBackend: Sendable {
-    var kind: String { get }
-    var abilities: DCSCapabilities { get }
+    var dcsType: String { get }
+    var capabilities: DCSCapabilities { get }
     var changes: AsyncStream<DCSChange> { get }
 
     /// Returns a consistent snapshot of all keys, including this client's successful writes. If `isNewest` is true, it
@@ -62,6 +62,6 @@ package protocol KeyBackend: Sendable {
     func claimInitialize(by deadline: Moment) async -> WriteOutcome
     func deleteAll(by deadline: Moment) async -> WriteOutcome
 
-    func use(_ timings: DCSTimings) async
+    func applyTimings(_ timings: DCSTimings) async
     func close() async
 }

@@ -25,11 +25,11 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     }
 
     /// The time between two renewals.
-    package var interval: Duration { isExtended ? timings.loopWait * 2 : timings.loopWait }
+    package var renewalInterval: Duration { isExtended ? timings.loopWait * 2 : timings.loopWait }
 
     /// The session age at which renewal is due. HA cycles are not exactly `loop_wait` apart, and renewing slightly
     /// early is better than renewing one cycle late.
-    private var renewalAge: Duration { interval * 9 / 10 }
+    private var renewalAge: Duration { renewalInterval * 9 / 10 }
 
     private var extendedTTL: Duration { reducesRenewals ? timings.ttl + timings.loopWait : timings.ttl }
 
@@ -42,11 +42,11 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// Returns the first step of a call that requires a valid session. `isForced` is true for the leader key, which
     /// must not outlast `ttl`. `follows` is true if another member holds the leader lock.
     package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
-        let wanted = follows && !isForced ? extendedTTL : timings.ttl
-        guard let id else { return .create(ttl: wanted) }
-        if isForced { return isExtended ? .create(ttl: wanted) : .renew(id) }
+        let desired = follows && !isForced ? extendedTTL : timings.ttl
+        guard let id else { return .create(ttl: desired) }
+        if isForced { return isExtended ? .create(ttl: desired) : .renew(id) }
         guard renewedAt.map({ now - $0 >= renewalAge }) ?? true else { return .use(id) }
-        return wanted > timings.ttl && !isExtended ? .create(ttl: wanted) : .renew(id)
+        return desired > timings.ttl && !isExtended ? .create(ttl: desired) : .renew(id)
     }
 
     /// Records a renewal. `sent` is the time just before the request, because the DCS cannot start its own timer any

@@ -7,7 +7,7 @@ import PatroniSupport
 
 /// One member's client for the keys of one cluster.
 package actor PathDCS: DCSClient {
-    package nonisolated let kind: String
+    package nonisolated let dcsType: String
     package nonisolated let capabilities: DCSCapabilities
     package nonisolated let changes: AsyncStream<DCSChange>
     let member: MemberName
@@ -21,8 +21,8 @@ package actor PathDCS: DCSClient {
     package init(_ backend: any KeyBackend, member: MemberName) {
         self.backend = backend
         self.member = member
-        kind = backend.kind
-        capabilities = backend.abilities
+        dcsType = backend.dcsType
+        capabilities = backend.capabilities
         changes = backend.changes
     }
 
@@ -31,7 +31,7 @@ package actor PathDCS: DCSClient {
         return cluster
     }
 
-    package func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
+    package func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         cachedKeys = try await backend.readAll(isNewest: true, by: deadline)
         return cluster
     }
@@ -79,11 +79,11 @@ package actor PathDCS: DCSClient {
     private func takeOver(
         from holder: MemberName?, _ key: String, _ value: JSONObject, _ version: KeyVersion, _ deadline: Moment
     ) async -> LeaderLockResponse {
-        let answer = await backend.takeOver(
+        let response = await backend.takeOver(
             member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
         // The new versions of both keys are unknown until the next read.
         (cachedKeys[key], cachedKeys[ClusterKey.leader]) = (nil, nil)
-        return answer
+        return response
     }
 
     // MARK: Compare-and-swap
@@ -124,7 +124,7 @@ package actor PathDCS: DCSClient {
         // invalidates its version, as a write would. The delete is unconditional, so it proves nothing: the caller has to read
         // the list again and confirm the leader lock, which a takeover would have changed in the same transaction.
         guard isCurrent, case .unknown(let failure) = outcome, failure.explanation.contains("database space exceeded"),
-            backend.abilities.contains(.transactions), await delete(key, deadline).isWritten
+            backend.capabilities.contains(.transactions), await delete(key, deadline).isWritten
         else { return outcome }
         return .conflict
     }
@@ -151,7 +151,7 @@ package actor PathDCS: DCSClient {
 
     // MARK: Lifecycle
 
-    package func apply(_ timings: DCSTimings) async { await backend.use(timings) }
+    package func apply(_ timings: DCSTimings) async { await backend.applyTimings(timings) }
 
     package func close() async { await backend.close() }
 

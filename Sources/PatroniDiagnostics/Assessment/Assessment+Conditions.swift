@@ -5,10 +5,10 @@ import PatroniSupport
 
 extension Assessment {
     /// Returns the member's data or WAL directory if its volume is full.
-    func fullVolume(of name: MemberName) -> String? { facts.responses[name]?.why?["full_volume"]?.string }
+    func fullVolume(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["full_volume"]?.string }
 
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
-    func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.why?["apply_delay"]?.string }
+    func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["apply_delay"]?.string }
 
     func fullVolumeProblem(of name: MemberName) -> Problem? {
         fullVolume(of: name).map { path in
@@ -27,7 +27,7 @@ extension Assessment {
 
     /// Reports a failed base backup. The agent retries it forever, so the member's state alone would suggest progress.
     func cloneProblem(of name: MemberName) -> Problem? {
-        guard let reason = facts.responses[name]?.why?["clone_failure"]?.string else { return nil }
+        guard let reason = facts.responses[name]?.whyResponse?["clone_failure"]?.string else { return nil }
         let advice =
             reason.contains("checksum")
             ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."

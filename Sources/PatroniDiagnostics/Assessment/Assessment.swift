@@ -55,10 +55,10 @@ package struct Assessment: Sendable {
         let leading = rows.first { $0.name == leader }
         members = rows.map { member($0, leading) }
         for (name, since) in facts.absentSince {
-            members.append(facts.responses[name]?.page == nil ? absentMember(name, since) : unregisteredMember(name))
+            members.append(facts.responses[name]?.statusPage == nil ? absentMember(name, since) : unregisteredMember(name))
         }
         for name in previouslyAbsentMembers { members.append(absentMember(name, nil)) }
-        let departed = Set((etcdReports.first?.departed ?? []).map { MemberName($0).slotName })
+        let departed = Set((etcdReports.first?.departedNodes ?? []).map { MemberName($0).slotName })
         members.removeAll { $0.row == nil && $0.isUnreachable && departed.contains($0.name.slotName) }
         members.sort { $0.isLeader != $1.isLeader ? $0.isLeader : $0.name < $1.name }
     }
@@ -114,8 +114,8 @@ package struct Assessment: Sendable {
 
     private func member(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?) -> Member {
         var member = Member(name: row.name, row: row)
-        let answer = facts.responses[row.name]
-        member.isUnreachable = answer?.requestError != nil
+        let response = facts.responses[row.name]
+        member.isUnreachable = response?.requestError != nil
         member.isLeader = row.name == leader?.name
         if member.isLeader {
             // A standby leader reports its replication state instead of "running".
@@ -130,7 +130,7 @@ package struct Assessment: Sendable {
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // Promotion resumes paused replay and replays all received WAL. A replica that is not streaming might still be
         // up to date.
-        let isHarmless = answer?.isReplayPaused == true || isWithinMaximumLag(row)
+        let isHarmless = response?.isReplayPaused == true || isWithinMaximumLag(row)
         // A delayed replica can be missing WAL even if no problem is reported for it.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
@@ -170,7 +170,7 @@ package struct Assessment: Sendable {
         let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
-        let reason = lacksStream ? ReportedTrouble(page: facts.responses[name]?.why) : nil
+        let reason = lacksStream ? ReportedTrouble(page: facts.responses[name]?.whyResponse) : nil
         // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
         // If the replica reports why it is not streaming, that reason also explains its lag.
@@ -238,7 +238,7 @@ package struct Assessment: Sendable {
         _ name: MemberName, _ reason: String, _ state: String = MemberState.startFailed.rawValue
     ) -> Problem {
         let says = "PostgreSQL on \(name) \(Self.statePhrase(state))"
-        let needsReinit = ReportedTrouble(page: facts.responses[name]?.why)?.needsReinit == true
+        let needsReinit = ReportedTrouble(page: facts.responses[name]?.whyResponse)?.needsReinit == true
         if let (why, cure) = copyAdvice(for: name, in: reason, needsReinit: needsReinit) {
             return Problem(brief: "needs a new copy", message: "\(says): \(why).", advice: cure, isSevere: true)
         }
@@ -261,7 +261,7 @@ package struct Assessment: Sendable {
 
     /// Returns why PostgreSQL is down on the member, using PostgreSQL's own error message if there is one.
     func failureReason(of name: MemberName) -> String? {
-        let why = facts.responses[name]?.why
+        let why = facts.responses[name]?.whyResponse
         let failure = why?["last_failure"]
         // If the member has to be reinitialized, failed starts are only a consequence.
         if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
@@ -288,7 +288,7 @@ extension Assessment {
     var failedPromotions: [String] {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
-            let failure = facts.responses[member.name]?.why?["last_failure"]
+            let failure = facts.responses[member.name]?.whyResponse?["last_failure"]
             guard FailedJobKind(lastFailure: failure) == .promote, let why = failure?["why"]?.string,
                 let at = failure?["at"]?.wallTime, succeeded.map({ $0 < at }) ?? true,
                 age(of: at, at: member.name) < settings.ttl + settings.ttl
@@ -309,7 +309,7 @@ extension Assessment {
     }
 }
 
-extension ClusterOverview.Position {
+extension ClusterOverview.PositionWithLag {
     var lag: ByteCount? { if case .known(_, let lag) = self { lag } else { nil } }
 }
 

@@ -50,21 +50,21 @@ package struct LeaseView: Sendable, Hashable {
 package struct MemberResponse: Sendable {
     package enum Status: Sendable {
         /// The body of `GET /patroni`.
-        case page(JSON)
+        case reachable(JSON)
         case unreachable(String)
     }
 
     package var status: Status
     /// The body of `GET /why`, or nil if the member has no flight record or was not queried.
-    package var why: JSON?
+    package var whyResponse: JSON?
     /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
     package var writes: WriteReport?
     /// How far the member's clock is ahead of the observer's.
     package var clockAhead: Duration
 
-    package init(status: Status, why: JSON? = nil, writes: WriteReport? = nil, clockAhead: Duration = .zero) {
+    package init(status: Status, whyResponse: JSON? = nil, writes: WriteReport? = nil, clockAhead: Duration = .zero) {
         self.status = status
-        self.why = why
+        self.whyResponse = whyResponse
         self.writes = writes
         self.clockAhead = clockAhead
     }
@@ -75,22 +75,22 @@ package struct MemberResponse: Sendable {
         why["at"]?.wallTime.map { $0 - now }
     }
 
-    package var page: JSON? { if case .page(let page) = status { page } else { nil } }
+    package var statusPage: JSON? { if case .reachable(let page) = status { page } else { nil } }
     package var requestError: String? { if case .unreachable(let why) = status { why } else { nil } }
-    package var role: MemberRole? { page?["role"]?.string.flatMap(MemberRole.init(parsing:)) }
-    package var acceptsWrites: Bool { role == .primary && page?["state"] == "running" }
-    package var isFailsafeActive: Bool { page?["failsafe_mode_is_active"]?.bool == true }
-    package var isReplayPaused: Bool { page?["xlog"]?["paused"]?.bool == true }
+    package var role: MemberRole? { statusPage?["role"]?.string.flatMap(MemberRole.init(parsing:)) }
+    package var acceptsWrites: Bool { role == .primary && statusPage?["state"] == "running" }
+    package var isFailsafeActive: Bool { statusPage?["failsafe_mode_is_active"]?.bool == true }
+    package var isReplayPaused: Bool { statusPage?["xlog"]?["paused"]?.bool == true }
 
     /// When the member last reached the DCS.
     package var dcsLastSeen: WallTime? {
-        guard let seconds = page?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
+        guard let seconds = statusPage?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
         return WallTime(secondsSince1970: seconds) - clockAhead
     }
 
     /// The application name and synchronous state of each replica that streams from the member.
     var streams: [(name: String, syncState: String)] {
-        (page?["replication"]?.array ?? []).compactMap { row in
+        (statusPage?["replication"]?.array ?? []).compactMap { row in
             guard row["state"] == "streaming", let name = row["application_name"]?.string else { return nil }
             return (name, row["sync_state"]?.string ?? "async")
         }
@@ -104,9 +104,9 @@ extension Cluster {
         var cluster = self
         if let leader, responses[leader.name]?.role == .replica { cluster.leader = nil }
         for (place, member) in members.enumerated() {
-            guard let answer = responses[member.name], let page = answer.page else { continue }
-            cluster.members[place].update(page, as: answer.role)
-            if answer.acceptsWrites {
+            guard let response = responses[member.name], let page = response.statusPage else { continue }
+            cluster.members[place].update(page, as: response.role)
+            if response.acceptsWrites {
                 cluster.leader = Leader(name: member.name)
                 cluster.status.position = cluster.members[place].position
             }

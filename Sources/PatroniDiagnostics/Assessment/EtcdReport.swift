@@ -10,22 +10,22 @@ package struct EtcdReport: Sendable, Hashable {
     /// One message per problem, including its remedy.
     package var problems: [String]
     /// The nodes that have left the cluster or were removed.
-    package var departed: [String]
+    package var departedNodes: [String]
 
-    package init(at: WallTime, summary: String, problems: [String] = [], departed: [String] = []) {
-        (self.at, self.summary, self.problems, self.departed) = (at, summary, problems, departed)
+    package init(at: WallTime, summary: String, problems: [String] = [], departedNodes: [String] = []) {
+        (self.at, self.summary, self.problems, self.departedNodes) = (at, summary, problems, departedNodes)
     }
 
     package init?(_ json: JSON?) {
         guard let at = json?["at"]?.wallTime, let summary = json?["summary"]?.string else { return nil }
         func strings(_ name: String) -> [String] { (json?[name]?.array ?? []).compactMap(\.string) }
-        self.init(at: at, summary: summary, problems: strings("troubles"), departed: strings("departed"))
+        self.init(at: at, summary: summary, problems: strings("troubles"), departedNodes: strings("departed"))
     }
 
     package var json: JSON {
         [
             "at": .string(at.iso8601()), "summary": .string(summary), "troubles": .array(problems.map(JSON.string)),
-            "departed": .array(departed.map(JSON.string)),
+            "departed": .array(departedNodes.map(JSON.string)),
         ]
     }
 
@@ -38,16 +38,16 @@ package struct EtcdReport: Sendable, Hashable {
     package func published(by member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble = "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."
-        return EtcdReport(at: at, summary: "", problems: [trouble], departed: departed)
+        return EtcdReport(at: at, summary: "", problems: [trouble], departedNodes: departedNodes)
     }
 }
 
 extension Assessment {
     /// The etcd reports of the reachable members, newest first.
     var etcdReports: [EtcdReport] {
-        facts.responses.sorted { $0.key < $1.key }.compactMap { _, answer in
-            guard answer.page != nil, var report = EtcdReport(answer.why?["etcd"]) else { return nil }
-            report.at = report.at - answer.clockAhead
+        facts.responses.sorted { $0.key < $1.key }.compactMap { _, response in
+            guard response.statusPage != nil, var report = EtcdReport(response.whyResponse?["etcd"]) else { return nil }
+            report.at = report.at - response.clockAhead
             return report
         }.sorted { $0.at > $1.at }
     }
@@ -62,7 +62,7 @@ extension Assessment {
         if headline.level == .good, !problems.isEmpty {
             (headline.level, headline.advice) = (.warning, problems.removeFirst())
         }
-        headline.items += problems + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
+        headline.details += problems + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
         return headline
     }
 }

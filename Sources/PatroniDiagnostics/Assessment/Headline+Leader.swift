@@ -49,7 +49,7 @@ extension Assessment {
             return Headline(
                 .bad,
                 "Writes don't work. \(leader.name) leads, but PostgreSQL there \(Assessment.statePhrase(state)).",
-                todo, items: reason.map { [$0] } ?? [])
+                todo, details: reason.map { [$0] } ?? [])
         },
         HeadlineRule("leader-takes-over") { assessment in
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster,
@@ -58,18 +58,18 @@ extension Assessment {
             let failures = assessment.failedPromotions
             return Headline(
                 .bad, "Writes don't work yet. \(leader.name) is taking over.",
-                failures.isEmpty ? "Wait some seconds." : Assessment.failedPromotionAdvice, items: failures)
+                failures.isEmpty ? "Wait some seconds." : Assessment.failedPromotionAdvice, details: failures)
         },
         HeadlineRule("standby-cluster-receives-nothing") { assessment in
             guard let leader = assessment.leader, assessment.settings.isStandbyCluster,
-                let page = assessment.facts.responses[leader.name]?.page, page["replication_state"]?.string == nil
+                let page = assessment.facts.responses[leader.name]?.statusPage, page["replication_state"]?.string == nil
             else { return nil }
             let source = assessment.settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""
-            let trouble = ReportedTrouble(page: assessment.facts.responses[leader.name]?.why)
+            let trouble = ReportedTrouble(page: assessment.facts.responses[leader.name]?.whyResponse)
             return Headline(
                 .bad, "This standby cluster receives nothing. \(leader.name) leads it.",
                 "Look at the other site's primary\(source), the network to it and the login.",
-                items: trouble.map { [$0.detail] } ?? [])
+                details: trouble.map { [$0.detail] } ?? [])
         },
     ]
 
@@ -94,7 +94,7 @@ extension Assessment {
                 return Headline(
                     .bad, "Writes don't work. PostgreSQL on \(leader) gives a new client no answer.",
                     "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)? Slow authentication or a locked system catalog has the same effect.\(assessment.switchoverHint)",
-                    items: why.isEmpty ? [] : [why])
+                    details: why.isEmpty ? [] : [why])
             case .refused(let why):
                 return assessment.refusal(by: leader, why, cause: report.refusalCause)
             default: return nil
@@ -228,7 +228,7 @@ extension Assessment {
             }
             return Headline(
                 .warning, assessment.healthySummary, "\(none)\(problems.count) of \(others.count) replicas are not well.\(some)",
-                items: problems.prefix(5).map { "\($0.message) \($0.advice)" })
+                details: problems.prefix(5).map { "\($0.message) \($0.advice)" })
         },
         HeadlineRule("no-successor") { assessment in
             guard let leader = assessment.leader, assessment.candidates.isEmpty else { return nil }
@@ -239,7 +239,7 @@ extension Assessment {
                 return Headline(
                     .warning, assessment.healthySummary,
                     "No replica can take over if \(leader.name) fails. Add a replica without a delay.",
-                    items: assessment.delayNotes)
+                    details: assessment.delayNotes)
             }
             let why =
                 assessment.lacksSynchronousStandby
@@ -258,7 +258,7 @@ extension Assessment {
         HeadlineRule("all-is-well") { assessment in
             assessment.leader.map { _ in
                 Headline(
-                    .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.", items: assessment.delayNotes)
+                    .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.", details: assessment.delayNotes)
             }
         },
     ]

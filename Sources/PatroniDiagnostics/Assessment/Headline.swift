@@ -12,23 +12,23 @@ package struct Headline: Sendable, Hashable {
     package var message: String
     package var advice: String
     /// Additional details, each describing one problem or fact.
-    package var items: [String]
+    package var details: [String]
     /// If true, `advice` ends with "when the lease ends" and has no full stop, so that the remaining time can be
     /// appended.
     package var waitsForLease: Bool
 
-    init(_ level: Level, _ message: String, _ advice: String, items: [String] = [], waitsForLease: Bool = false) {
+    init(_ level: Level, _ message: String, _ advice: String, details: [String] = [], waitsForLease: Bool = false) {
         self.level = level
         self.message = message
         self.advice = advice
-        self.items = items
+        self.details = details
         self.waitsForLease = waitsForLease
     }
 
     package var json: JSONObject {
         [
             "level": .string(level.rawValue), "says": .string(message), "todo": .string(advice),
-            "items": .array(items.map(JSON.string)), "waits_for_lease": .bool(waitsForLease),
+            "items": .array(details.map(JSON.string)), "waits_for_lease": .bool(waitsForLease),
         ]
     }
 }
@@ -70,8 +70,8 @@ extension Assessment {
             HeadlineRule("major-upgrade-stalled") { assessment in
                 guard let plan = assessment.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
                 return Headline(
-                    .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.version) is stalled.",
-                    "Correct the cause on that node, and the upgrade continues.", items: [plan.text])
+                    .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
+                    "Correct the cause on that node, and the upgrade continues.", details: [plan.text])
             },
             HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
             HeadlineRule("major-upgrade") { assessment in
@@ -81,23 +81,23 @@ extension Assessment {
                 }
                 let writes = plan.blocksWrites ? "Writes wait" : "Writes work"
                 return Headline(
-                    plan.blocksWrites ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.version).",
+                    plan.blocksWrites ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.targetVersion).",
                     "\(plan.text). patronictl upgrade --continue tells how it gets on.")
             },
         ] + leaderRules + writeRules + warningRules
 
     // MARK: Helpers for the rules
 
-    var reachableMembers: [Member] { members.filter { !$0.isUnreachable && facts.responses[$0.name]?.page != nil } }
+    var reachableMembers: [Member] { members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil } }
     /// The longest time that an agent can go without a response from a healthy DCS.
     private var dcsContactTimeout: Duration { settings.loopWait + settings.retryTimeout }
 
     /// Whether the member cannot reach the DCS. Patroni does not report its clock, so its `dcs_last_seen` is only used
     /// if the observer cannot read the DCS either.
     func hasLostDCS(_ member: Member) -> Bool {
-        guard let answer = facts.responses[member.name] else { return false }
-        if answer.isFailsafeActive { return true }
-        guard let seen = answer.dcsLastSeen, answer.why != nil || facts.dcsError != nil else { return false }
+        guard let response = facts.responses[member.name] else { return false }
+        if response.isFailsafeActive { return true }
+        guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else { return false }
         return facts.at - seen > dcsContactTimeout
     }
 
@@ -123,7 +123,7 @@ extension Assessment {
         }
         return Headline(
             .unknown, "Whether writes work is not known: the store does not answer.",
-            "Bring the store back. Asking again.", items: dcsErrorItems)
+            "Bring the store back. Asking again.", details: dcsErrorItems)
     }
 
     private var agentsUnreachableHeadline: Headline {
@@ -140,52 +140,52 @@ extension Assessment {
                 ? "The store does not answer either: is this machine cut off?" : "Is this machine cut off?"
         return Headline(
             .unknown, message, "\(dcs) Look at the members: are their machines up, does patroni run there?",
-            items: dcsErrorItems)
+            details: dcsErrorItems)
     }
 
     private var dcsDownHeadline: Headline {
         let bring = "Bring the store back"
         guard let writer = reachableMembers.first(where: { facts.responses[$0.name]?.acceptsWrites == true }) else {
-            let readable = reachableMembers.filter { facts.responses[$0.name]?.page?["state"] == "running" }.map(\.name.text)
+            let readable = reachableMembers.filter { facts.responses[$0.name]?.statusPage?["state"] == "running" }.map(\.name.text)
             let reads = readable.isEmpty ? "" : " Reads work on \(readable.joinedAsList("and"))."
             if settings.isStandbyCluster {
                 return Headline(
                     .warning, "The store does not answer. This standby cluster goes on receiving.\(reads)",
-                    "\(bring): until then no other member can take over.", items: dcsErrorItems)
+                    "\(bring): until then no other member can take over.", details: dcsErrorItems)
             }
-            let silent = members.filter { facts.responses[$0.name]?.page == nil }.map(\.name.text)
+            let silent = members.filter { facts.responses[$0.name]?.statusPage == nil }.map(\.name.text)
             if !silent.isEmpty {
                 return Headline(
                     .unknown,
                     "Whether writes work is not known. Neither the store nor \(silent.joinedAsList("or")) answers.\(reads)",
                     "Is this machine cut off? Then \(silent.joinedAsList("or")) may lead on the other side. If not, bring the store back.",
-                    items: dcsErrorItems)
+                    details: dcsErrorItems)
             }
             return Headline(
                 .bad, "The store does not answer, so writes don't work.\(reads)",
-                "\(bring): a leader is elected as soon as it answers.", items: dcsErrorItems)
+                "\(bring): a leader is elected as soon as it answers.", details: dcsErrorItems)
         }
         for rule in Self.writeRules {
             guard var headline = rule.evaluate(self) else { continue }
-            headline.items.append("The store does not answer either" + (facts.dcsError.map { ": \($0)" } ?? "."))
+            headline.details.append("The store does not answer either" + (facts.dcsError.map { ": \($0)" } ?? "."))
             return headline
         }
         if facts.responses[writer.name]?.isFailsafeActive == true {
             return Headline(
                 .warning, "The store does not answer. \(writer.name) takes writes all the same, as all members agree.",
                 "\(bring): until then no other member can take over, and writes stop when one of them falls silent.",
-                items: dcsErrorItems)
+                details: dcsErrorItems)
         }
         return Headline(
             .warning, "The store does not answer. \(writer.name) still takes writes.",
-            "\(bring): writes stop when the lease ends", items: dcsErrorItems, waitsForLease: true)
+            "\(bring): writes stop when the lease ends", details: dcsErrorItems, waitsForLease: true)
     }
 
     // MARK: No leader
 
     private var noLeaderHeadline: Headline {
         let message = "Writes don't work. No member leads."
-        if settings.isPaused, let primary = obstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?.name
+        if settings.isPaused, let primary = promotionObstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?.name
         {
             return Headline(
                 .bad, "\(primary) is running as a primary without the leader lock.",
@@ -198,7 +198,7 @@ extension Assessment {
                 "Maintenance mode is on, so no member takes over. Choose a leader\(actionHint("s", "failover")), or end it\(actionHint("p", "resume"))."
             )
         }
-        let against = obstacles
+        let against = promotionObstacles
         if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
             return Headline(
                 .bad, "Writes don't work. No member has data, but the store remembers the cluster.",
@@ -211,14 +211,14 @@ extension Assessment {
         }
         if able.isEmpty {
             let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(reason)
-            return Headline(.bad, message, "No member can take over. Mend one of these:", items: items)
+            return Headline(.bad, message, "No member can take over. Mend one of these:", details: items)
         }
         let failures = failedPromotions
-        if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, items: failures) }
+        if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, details: failures) }
         return Headline(
             .bad, message,
             "Wait: \(able.map(\.name.text).joinedAsList("or")) takes over, usually within \(settings.loopWait.roundedDescription).",
-            items: against.map(reason))
+            details: against.map(reason))
     }
 
     /// Describes an obstacle. If PostgreSQL cannot start, its error message is used, because the obstacle only states
@@ -242,9 +242,9 @@ extension Assessment {
 
     /// Why each member cannot be promoted. A member's own report is preferred. Otherwise the report that covers the
     /// most members is used.
-    private var obstacles: [(name: MemberName, word: String, text: String)] {
-        let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, answer in
-            answer.why?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }
+    private var promotionObstacles: [(name: MemberName, word: String, text: String)] {
+        let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, response in
+            response.whyResponse?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }
         }
         return (views.max { $0.rows.count < $1.rows.count }?.rows ?? []).compactMap { row in
             let own = views.first { $0.name.text == row["name"]?.string }?.rows.first { $0["name"] == row["name"] }

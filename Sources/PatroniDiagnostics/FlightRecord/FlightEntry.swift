@@ -33,10 +33,10 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         case suspended
         case resumed(after: Duration)
         /// A one-sentence summary of the transactions that were lost when this member's data was discarded.
-        case lost(String)
+        case transactionsLost(String)
 
         private enum CodingKeys: String, CodingKey {
-            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads", fenced, suspended = "held", resumed = "released", lost
+            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads", fenced, suspended = "held", resumed = "released", transactionsLost = "lost"
         }
         private enum StartedCodingKeys: String, CodingKey { case version }
         private enum EndedCodingKeys: String, CodingKey { case _0, _1, took }
@@ -57,7 +57,7 @@ package struct FlightEntry: Sendable, Hashable, Codable {
 
 extension FlightEntry {
     /// The format version. It is incremented for changes that older readers cannot ignore.
-    static let format: Int64 = 1
+    static let formatVersion: Int64 = 1
 
     private static let checksumPrefix = ",\"sum\":\""
 
@@ -77,8 +77,8 @@ extension FlightEntry {
             if isLastCurrent { cycle.observation.lastClusterWithLeader = nil }
             entry.event = .cycle(cycle)
         }
-        guard case .object(var object) = Redaction.tree(try JSON(encoding: entry)) else { return "" }
-        object["format"] = .int(Self.format)
+        guard case .object(var object) = Redaction.redactJSON(try JSON(encoding: entry)) else { return "" }
+        object["format"] = .int(Self.formatVersion)
         if isLastCurrent { object["last_is_current"] = true }
         let text = object.text().dropLast()
         return text + Self.checksumPrefix + Self.checksum(text) + "\"}"
@@ -95,7 +95,7 @@ extension FlightEntry {
         }
         let json: JSON
         do throws(JSONError) { json = try JSON.parse(text + "}") } catch { throw RecordError(error.description) }
-        guard let format = json["format"]?.int, format <= Self.format else {
+        guard let format = json["format"]?.int, format <= Self.formatVersion else {
             throw RecordError("it was written by a newer version, in a format that this one does not know")
         }
         self = try json.decoded(FlightEntry.self)
@@ -109,12 +109,12 @@ extension FlightEntry {
     private static func checksum(_ text: Substring) -> String {
         var remainder = UInt32.max
         for byte in text.utf8 {
-            remainder = remainder >> 8 ^ table[Int((remainder ^ UInt32(byte)) & 0xFF)]
+            remainder = remainder >> 8 ^ crcTable[Int((remainder ^ UInt32(byte)) & 0xFF)]
         }
         return (~remainder).padded(8, radix: 16)
     }
 
-    private static let table: [UInt32] = (0..<256).map { index in
+    private static let crcTable: [UInt32] = (0..<256).map { index in
         (0..<8).reduce(UInt32(index)) { value, _ in value & 1 == 1 ? 0xEDB8_8320 ^ value >> 1 : value >> 1 }
     }
 }

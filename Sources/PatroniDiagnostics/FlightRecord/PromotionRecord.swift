@@ -56,7 +56,7 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
 
     private func describe(_ step: Step) -> String? {
         switch step.event {
-        case .guardsArmed, .namesSet, .paused, .serverStopped: nil
+        case .guardsArmed, .standbyNamesSet, .paused, .serverStopped: nil
         case .scriptEnded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
         case .guardsMissing(let why): "no promotion: \(why)"
         case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
@@ -66,10 +66,10 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .syncWritten(.written, _): "/sync names us as the leader"
         case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"
         case .syncWritten(.unknown(let failure), _): "no promotion yet, /sync may not be written: \(failure)"
-        case .namesNotSet(let why): "synchronous_standby_names could not be set: \(why)"
+        case .standbyNamesNotSet(let why): "synchronous_standby_names could not be set: \(why)"
         case .timelineClaimed(let claim):
-            claim.skipped.isEmpty
-                ? nil : "begins timeline \(claim.new): those in between were given to other promotions"
+            claim.skippedTimelines.isEmpty
+                ? nil : "begins timeline \(claim.newTimeline): those in between were given to other promotions"
         case .timelineNotClaimed(let why): "no promotion yet, the new timeline has no number: \(why)"
         case .promoted: "PostgreSQL accepts writes"
         case .promotionFailed(let why, _): "PostgreSQL was not promoted: \(why)"

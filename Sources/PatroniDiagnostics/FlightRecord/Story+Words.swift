@@ -24,7 +24,7 @@ extension FlightEntry {
             return [TransitionReport.Line(at: at - ago, text: text)]
         case .suspended: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
         case .resumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
-        case .lost(let sentence): return line(sentence)
+        case .transactionsLost(let sentence): return line(sentence)
         case .cycle(let cycle): return cycle.lines(after: previous)
         }
     }
@@ -40,7 +40,7 @@ extension CycleRecord {
         let at = wallTime(of: step.began)
         let because = Rules.explanation(of: step.verdict.rule)
         switch step.verdict.decision {
-        case .ask:
+        case .fetch:
             guard let learned = step.result, let text = describe(learned) else { return nil }
             var line = TransitionReport.Line(at: at, text: text, took: step.took)
             if case .peers(let peers) = learned { line.unreachable = peers.filter { $0.response == nil }.map(\.name) }
@@ -81,20 +81,20 @@ extension CycleRecord {
         case .written(let action, .unknown(let failure)): "\(action.text): no answer, \(failure)"
         case .ended(let action, .succeeded): "\(action.text), which had succeeded already"
         case .done(let action), .ended(let action, _): action.text
-        case .failsafe(let answers, _):
-            answers.areUnanimous
+        case .failsafe(let responses, _):
+            responses.areUnanimous
                 ? "asked all members whether we may go on without the store: all agree"
                 : "asked all members whether we may go on without the store: "
-                    + answers.objections.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(
+                    + responses.objections.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(
                         separator: "; ")
         }
     }
 
     private func describe(_ peer: PeerStatus) -> String {
-        guard let answer = peer.response else { return "\(peer.name): no answer" }
-        guard let position = answer.position else { return "\(peer.name): PostgreSQL is not running" }
-        let timeline = answer.timeline.map { " on timeline \($0)" } ?? ""
-        let place = "\(peer.name): \(answer.isInRecovery ? "" : "a primary at ")\(position)\(timeline)"
+        guard let response = peer.response else { return "\(peer.name): no answer" }
+        guard let position = response.position else { return "\(peer.name): PostgreSQL is not running" }
+        let timeline = response.timeline.map { " on timeline \($0)" } ?? ""
+        let place = "\(peer.name): \(response.isInRecovery ? "" : "a primary at ")\(position)\(timeline)"
         guard let own = observation.server.running?.position else { return place }
         let ahead = own.lag(behind: position)
         return place + (ahead > .zero ? ", \(ahead) ahead" : ", not ahead")
@@ -238,12 +238,12 @@ extension Action {
         case .acquireLeaderLock: "took the leader key"
         case .releaseLeaderLock: "gave the leader key away"
         case .clearFailoverRequest: "removed the operator's request"
-        case .claimInitialize: "claimed the right to create the cluster"
+        case .createInitializeKey: "claimed the right to create the cluster"
         case .writeInitialize: "wrote the cluster's identity"
         case .cancelInitialize: "gave up the right to create the cluster"
         case .restoreConfiguration: "wrote the dynamic configuration"
         case .recordHistory: "recorded the timeline's history"
-        case .announce(let role), .assumeInitialRole(let role): "told callbacks and store: \(role.rawValue)"
+        case .announceRole(let role), .assumeInitialRole(let role): "told callbacks and store: \(role.rawValue)"
         case .begin(let job): "began: \(job.name)"
         case .cancelJob: "called the running task off"
         case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"

@@ -119,7 +119,7 @@ extension FlightLog {
     ) -> TransitionReport {
         var lines: [TransitionReport.Line] = []
         // An operator's earlier request belongs to the report, even if an uneventful HA cycle saw it first.
-        var previous = previous?.withoutRequest
+        var previous = previous?.withoutFailoverRequest
         for entry in run {
             lines += entry.lines(after: previous)
             previous = entry.cycle ?? previous
@@ -132,7 +132,7 @@ extension FlightLog {
 }
 
 extension CycleRecord {
-    fileprivate var withoutRequest: CycleRecord {
+    fileprivate var withoutFailoverRequest: CycleRecord {
         guard case .cluster(var cluster) = observation.dcs else { return self }
         cluster.failover = nil
         var record = self

@@ -8,24 +8,24 @@ import PatroniSupport
 package struct CycleRecord: Sendable, Hashable, Codable {
     package var observation: Observation
     /// The state of the rules before this HA cycle.
-    package var memory: RuleMemory
+    package var ruleState: RuleState
     package var steps: [Step]
     package var took: Duration
     /// When a leader lock was last observed.
     package var leaderLastSeen: Moment?
 
-    private enum CodingKeys: String, CodingKey { case observation, memory, steps, took, leaderLastSeen }
+    private enum CodingKeys: String, CodingKey { case observation, ruleState = "memory", steps, took, leaderLastSeen }
 
     /// One verdict and its result. The verdict that ends the cycle has no result.
     package struct Step: Sendable, Hashable, Codable {
-        package var verdict: Verdict
+        package var verdict: RuleVerdict
         package var result: StepResult?
         package var began: Moment
         package var took: Duration
 
         private enum CodingKeys: String, CodingKey { case verdict, result = "learned", began, took }
 
-        package init(verdict: Verdict, result: StepResult? = nil, began: Moment, took: Duration = .zero) {
+        package init(verdict: RuleVerdict, result: StepResult? = nil, began: Moment, took: Duration = .zero) {
             self.verdict = verdict
             self.result = result
             self.began = began
@@ -34,10 +34,10 @@ package struct CycleRecord: Sendable, Hashable, Codable {
     }
 
     package init(
-        observation: Observation, memory: RuleMemory, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
+        observation: Observation, ruleState: RuleState, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
     ) {
         self.observation = observation
-        self.memory = memory
+        self.ruleState = ruleState
         self.steps = steps
         self.took = took
         self.leaderLastSeen = leaderLastSeen
@@ -50,7 +50,7 @@ package struct CycleRecord: Sendable, Hashable, Codable {
     package func wallTime(of moment: Moment) -> WallTime { observation.wallTime + (moment - observation.now) }
 
     /// The verdict that ended the HA cycle.
-    package var finalVerdict: Verdict? { steps.last?.verdict }
+    package var finalVerdict: RuleVerdict? { steps.last?.verdict }
 
     package var cluster: Cluster? { if case .cluster(let cluster) = observation.dcs { cluster } else { nil } }
 
@@ -66,8 +66,8 @@ package struct CycleRecord: Sendable, Hashable, Codable {
 package struct ReplayDifference: Sendable, Hashable {
     /// The 1-based number of the step.
     package var step: Int
-    package var recorded: Verdict
-    package var replayed: Verdict
+    package var recorded: RuleVerdict
+    package var replayed: RuleVerdict
 }
 
 extension CycleRecord {
@@ -77,7 +77,7 @@ extension CycleRecord {
 
     /// Replays the record against other rules, for tests.
     func replay(_ tables: [RuleTable]) -> ReplayDifference? {
-        var cycle = Cycle(observation, memory)
+        var cycle = DecisionCycle(observation, ruleState)
         for (index, step) in steps.enumerated() {
             let verdict = cycle.next(tables)
             if verdict.decision != step.verdict.decision {
@@ -96,7 +96,7 @@ extension Reason {
         case .dcsUnreachable(let failure): .dcsUnreachable(failure.fingerprint)
         case .dcsUnreachableLeaseValid(_, let failure): .dcsUnreachableLeaseValid(left: .zero, failure.fingerprint)
         case .raceUndecided(let failure): .raceUndecided(failure.fingerprint)
-        case .initializeUnknown(let failure): .initializeUnknown(failure.fingerprint)
+        case .initializeKeyOutcomeUnknown(let failure): .initializeKeyOutcomeUnknown(failure.fingerprint)
         case .stillStarting: .stillStarting(left: .zero)
         case .tooFarBehind: .tooFarBehind(.zero)
         case .raceBackoff: .raceBackoff(left: .zero)
@@ -116,7 +116,7 @@ extension Decision {
     /// The reason for the agent's log, or nil if the decision is a query.
     package var reason: Reason? {
         switch self {
-        case .ask: nil
+        case .fetch: nil
         case .act(_, let reason), .settled(let reason, _), .halt(let reason), .withdraw(let reason): reason
         }
     }
@@ -124,7 +124,7 @@ extension Decision {
 
 // MARK: Defaults for fields that older records lack
 
-extension RuleMemory: HasDefaults { package static var defaultValue: RuleMemory { RuleMemory() } }
+extension RuleState: HasDefaults { package static var defaultValue: RuleState { RuleState() } }
 extension ClusterSettings: HasDefaults { package static var defaultValue: ClusterSettings { ClusterSettings() } }
 extension Cluster: HasDefaults { package static var defaultValue: Cluster { Cluster() } }
 extension Member: HasDefaults { package static var defaultValue: Member { Member(name: "") } }

@@ -8,13 +8,13 @@ extension Forecast {
     /// The forecast as human-readable lines.
     package var lines: [String] {
         var lines = [leadershipText, downtimeText]
-        if case .switchover = event, leaders == [formerLeader].compactMap({ $0 }) { lines = [] }
+        if case .switchover = event, nextLeaders == [formerLeader].compactMap({ $0 }) { lines = [] }
         if let lostWriteWindow {
             lines.append(
                 "Clients that still reach \(formerLeader?.text ?? "it") could write there for \(lostWriteWindow.formatted), and would lose it."
             )
         }
-        if !leaders.isEmpty, leaders != [formerLeader] { lines.append(lossText) }
+        if !nextLeaders.isEmpty, nextLeaders != [formerLeader] { lines.append(lossText) }
         if let recoveryTime { lines.append("When the store is back, writes would go on after \(recoveryTime.formatted).") }
         if let successors, let leader = formerLeader {
             lines.append(
@@ -30,12 +30,12 @@ extension Forecast {
     private static func anyOf(_ names: [MemberName]) -> String { names.map(\.text).joined(separator: " or ") }
 
     private var leadershipText: String {
-        if leaders.isEmpty { return "Nobody would lead." }
-        if leaders == [formerLeader] { return "\(Self.anyOf(leaders)) would go on leading." }
-        let choice = leaders.count > 1 ? ", whoever is first" : ""
+        if nextLeaders.isEmpty { return "Nobody would lead." }
+        if nextLeaders == [formerLeader] { return "\(Self.anyOf(nextLeaders)) would go on leading." }
+        let choice = nextLeaders.count > 1 ? ", whoever is first" : ""
         let ahead =
             leadersIfAhead.isEmpty ? "" : "; or \(Self.anyOf(leadersIfAhead)), having received more by then"
-        return "\(Self.anyOf(leaders)) would lead\(choice)\(ahead)."
+        return "\(Self.anyOf(nextLeaders)) would lead\(choice)\(ahead)."
     }
 
     private var downtimeText: String {
@@ -51,7 +51,7 @@ extension Forecast {
         switch loss {
         case .nothing: "Nothing that was acknowledged would be lost."
         case .unsent(let now, let limit):
-            "What \(leaders.count == 1 ? "it" : "the new leader") has not received by then would be lost: "
+            "What \(nextLeaders.count == 1 ? "it" : "the new leader") has not received by then would be lost: "
                 + "\(now == .zero ? "nothing" : "\(now)") at this moment, \(limit) at most beyond the last report (maximum_lag_on_failover)."
         }
     }
@@ -60,7 +60,7 @@ extension Forecast {
     package var json: JSONObject {
         var out: JSONObject = [
             "event": .string(event.text), "leader": formerLeader.map { .string($0.text) } ?? .null,
-            "next_leaders": .array(leaders.map { .string($0.text) }),
+            "next_leaders": .array(nextLeaders.map { .string($0.text) }),
             "next_leaders_if_ahead": .array(leadersIfAhead.map { .string($0.text) }),
             "cannot_lead": .array(
                 ineligibleMembers.map { other in

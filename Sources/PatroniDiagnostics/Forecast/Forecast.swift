@@ -24,7 +24,7 @@ package struct Forecast: Sendable, Hashable {
     package var event: WhatIf
     package var formerLeader: MemberName?
     /// The possible next leaders. If there are several, the first to acquire the leader lock wins.
-    package var leaders: [MemberName]
+    package var nextLeaders: [MemberName]
     /// The members that become the leader instead if they have received more WAL than the others at the time of the
     /// event.
     package var leadersIfAhead: [MemberName] = []
@@ -41,10 +41,10 @@ package struct Forecast: Sendable, Hashable {
     /// Explanations and additional information for the operator.
     package var remarks: [String] = []
 
-    init(_ event: WhatIf, from leader: MemberName?, leaders: [MemberName], writes: WriteImpact) {
+    init(_ event: WhatIf, from leader: MemberName?, nextLeaders: [MemberName], writes: WriteImpact) {
         self.event = event
         formerLeader = leader
-        self.leaders = leaders
+        self.nextLeaders = nextLeaders
         self.writes = writes
     }
 
@@ -91,7 +91,7 @@ extension LiveCluster {
         let others = cluster.members.filter { $0.name != leader }
         for member in others {
             for pace in WhatIfSimulation.Timing.allCases {
-                var rehearsal = WhatIfSimulation(self, pace, first: member.name)
+                var rehearsal = WhatIfSimulation(self, pace, fastestMember: member.name)
                 rehearsal.injectFailure(leader, link)
                 if let time = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }), let winner = rehearsal.writablePrimary {
                     winners.insert(winner)
@@ -103,14 +103,14 @@ extension LiveCluster {
                 if let stopped = rehearsal.writesStoppedAt { orphaned.add(stopped - rehearsal.startTime) }
                 obstacles[member.name] = obstacle(for: member, rehearsal)
             }
-            var rehearsal = WhatIfSimulation(self, .quick, first: member.name, isAhead: true)
+            var rehearsal = WhatIfSimulation(self, .quick, fastestMember: member.name, isAhead: true)
             rehearsal.injectFailure(leader, link)
             _ = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil })
             if let winner = rehearsal.writablePrimary { ahead.insert(winner) }
         }
         let range = isStuck ? nil : pause.range
         var forecast = Forecast(
-            event, from: leader, leaders: winners.sorted(),
+            event, from: leader, nextLeaders: winners.sorted(),
             writes: range.map(Forecast.WriteImpact.pause) ?? .stop(after: .zero ... .zero))
         forecast.leadersIfAhead = ahead.subtracting(winners).sorted()
         forecast.ineligibleMembers = others.filter { !winners.contains($0.name) && !ahead.contains($0.name) }
@@ -151,9 +151,9 @@ extension LiveCluster {
     // MARK: Replica failure
 
     private func forecastReplicaLoss(_ event: WhatIf, _ name: MemberName) -> Forecast {
-        var forecast = Forecast(event, from: leader, leaders: leader.map { [$0] } ?? [], writes: writes(without: name))
+        var forecast = Forecast(event, from: leader, nextLeaders: leader.map { [$0] } ?? [], writes: writes(without: name))
         let rest = without(name).with(settings)
-        forecast.successors = leader.map { rest.forecastLeaderLoss(.failure($0), .dead).leaders }
+        forecast.successors = leader.map { rest.forecastLeaderLoss(.failure($0), .dead).nextLeaders }
         if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
         return forecast
     }
@@ -185,7 +185,7 @@ extension LiveCluster {
                 replayed: position)
         }
         let status = SynchronousStatus(
-            names: "", commitLevel: "on", position: reports[leader]?.position ?? .zero, streams: streams)
+            standbyNames: "", commitLevel: "on", position: reports[leader]?.position ?? .zero, streams: streams)
         return SynchronousReplication.selectStandbys(
             .init(me: leader, settings: settings, members: cluster.members, sync: cluster.sync, status: status))
     }
@@ -208,7 +208,7 @@ extension LiveCluster {
             if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) { recovery.add(back + waiting) }
         }
         var forecast = Forecast(
-            .dcsOutage, from: leader, leaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
+            .dcsOutage, from: leader, nextLeaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
             writes: stop.range.map { .stop(after: $0) } ?? .uninterrupted)
         forecast.recoveryTime = recovery.range
         if settings.isPaused {
@@ -231,7 +231,7 @@ extension LiveCluster {
         var refusal: Reason?
         for member in cluster.members where member.name != leader {
             for pace in WhatIfSimulation.Timing.allCases {
-                var rehearsal = WhatIfSimulation(self, pace, first: member.name)
+                var rehearsal = WhatIfSimulation(self, pace, fastestMember: member.name)
                 rehearsal.dcs.failover = FailoverRequest(leader: leader, candidate: candidate, version: nil)
                 rehearsal.wake(after: .zero)
                 let former = leader
@@ -240,13 +240,13 @@ extension LiveCluster {
                 refusal = refusal ?? rehearsal.refusal
                 guard let stopped = rehearsal.writesStoppedAt, let winner = rehearsal.writablePrimary else { continue }
                 winners.insert(winner)
-                pause.add(rehearsal.now - stopped + pace.stop)
+                pause.add(rehearsal.now - stopped + pace.stopTime)
             }
         }
         let isPossible = !winners.isEmpty && refusal == nil
         var forecast = Forecast(
             .switchover(to: candidate), from: leader,
-            leaders: isPossible ? winners.sorted() : leader.map { [$0] } ?? [],
+            nextLeaders: isPossible ? winners.sorted() : leader.map { [$0] } ?? [],
             writes: isPossible ? pause.range.map(Forecast.WriteImpact.pause) ?? .uninterrupted : .uninterrupted)
         if isPossible { return forecast }
         if case .noHealthyCandidate(_, let obstacles)? = refusal {

@@ -12,7 +12,7 @@ extension LiveCluster {
         guard let leader else { return copy }
         if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
         copy.cluster.successors = .noSuccessors
-        if settings.takeoverKey == .successors, cluster.leaderMember?.guards?.hasPrefix("fencer") != false {
+        if settings.takeoverKey == .successors, cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false {
             let names = cluster.members.filter { $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil }.map(
                 \.name)
             copy.cluster.successors = TakeoverList(
@@ -20,7 +20,7 @@ extension LiveCluster {
         }
         // Only patroni-swift members report guards, and only they support sealed failover.
         for index in cluster.members.indices
-        where cluster.members[index].guards != nil && (settings.isSynchronous || settings.allowsAsyncSealedFailover) {
+        where cluster.members[index].fencingMechanisms != nil && (settings.isSynchronous || settings.allowsAsyncSealedFailover) {
             copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingStatus()
         }
         if !settings.isSynchronous { return copy }

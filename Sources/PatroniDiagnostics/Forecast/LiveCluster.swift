@@ -76,13 +76,13 @@ package struct MemberReport: Sendable, Hashable {
 
     /// Parses the response of `GET /patroni`. Returns nil if it is not a status page.
     package init?(statusPage page: JSON) {
-        guard let answer = PeerResponse(statusPage: page), let state = page["state"]?.string else { return nil }
+        guard let response = PeerResponse(statusPage: page), let state = page["state"]?.string else { return nil }
         let isStreaming = page["replication_state"]?.string == "streaming"
         self.init(
             server: Server(
-                MemberState(rawValue: state), answer.position, isInRecovery: answer.isInRecovery,
+                MemberState(rawValue: state), response.position, isInRecovery: response.isInRecovery,
                 isStreaming: isStreaming),
-            timeline: answer.timeline, hasWatchdogFailed: answer.hasWatchdogFailed)
+            timeline: response.timeline, hasWatchdogFailed: response.hasWatchdogFailed)
         for (slot, problem) in page["slot_problems"]?.object?.pairs ?? [] { slotProblems[slot] = problem.string }
     }
 

@@ -10,7 +10,7 @@ struct WhatIfMember {
 
     let name: MemberName
     let tags: Tags
-    var memory = RuleMemory()
+    var ruleState = RuleState()
     var server: ServerStatus
     var directory: DataDirectory
     var watchdogProblem: String?
@@ -26,9 +26,9 @@ struct WhatIfMember {
     var unreachableLeader: MemberName?
     var seal: Seal?
     /// The synchronous replication terms for its promotion, if they were fixed when it took the leader lock.
-    var terms: Promotion.Terms?
+    var promotionTerms: Promotion.SynchronousInputs?
     /// The time from which commits succeed, or nil if they never do because no standby confirms them.
-    var commitsFrom: Moment? = Moment(nanoseconds: 0)
+    var commitsSucceedFrom: Moment? = Moment(nanoseconds: 0)
     /// The reason with which the member's last HA cycle ended.
     var reason: Reason?
     /// Why the member was not promoted in its last HA cycle.
@@ -84,7 +84,7 @@ struct WhatIfMember {
         guard isConnected, let running = server.running else { return nil }
         return PeerResponse(
             isInRecovery: !running.isPrimary, position: running.position, timeline: running.timeline, tags: tags,
-            hasWatchdogFailed: watchdogProblem != nil, isReceiving: running.isStreaming)
+            hasWatchdogFailed: watchdogProblem != nil, isReceivingWAL: running.isStreaming)
     }
 
     /// An arbitrary PostgreSQL version that supports sealed failover.

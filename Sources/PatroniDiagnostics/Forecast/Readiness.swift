@@ -43,7 +43,7 @@ package struct Readiness: Sendable, Hashable {
     /// A problem that exists even without another failure.
     package var currentProblem: Problem?
     /// The slots that are missing or unusable on a member, so that their consumers could not continue there.
-    package var slots: [Problem] = []
+    package var unusableSlots: [Problem] = []
     package var verdict: Verdict
 
     package init(_ live: LiveCluster, _ budget: FailureBudget) {
@@ -54,8 +54,8 @@ package struct Readiness: Sendable, Hashable {
         }
         let verdicts = findings.map(\.verdict)
         verdict = verdicts.contains(.notReady) ? .notReady : verdicts.contains(.unknown) ? .unknown : .ready
-        slots = Self.slotProblems(live)
-        if !slots.isEmpty { verdict = .notReady }
+        unusableSlots = Self.slotProblems(live)
+        if !unusableSlots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
             currentProblem = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
             verdict = .notReady
@@ -134,10 +134,10 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func permanentOutageProblem(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
-        if live.settings.isPaused, forecast.leaders.isEmpty {
+        if live.settings.isPaused, forecast.nextLeaders.isEmpty {
             return Problem(text: "nobody would be promoted in maintenance mode", advice: "patronictl resume ends it")
         }
-        if !forecast.leaders.isEmpty {
+        if !forecast.nextLeaders.isEmpty {
             return Problem(
                 text: "every commit would wait, as no synchronous standby were left",
                 advice: "add a standby, or switch synchronous_mode_strict off")
@@ -149,7 +149,7 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func downtimeAdvice(_ forecast: Forecast, _ live: LiveCluster) -> String {
-        guard forecast.leaders != [forecast.formerLeader] else {
+        guard forecast.nextLeaders != [forecast.formerLeader] else {
             return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
         }
         switch live.cluster.reportedSealingObstacle(live.settings) {
@@ -172,7 +172,7 @@ extension Readiness {
         case .unknown: lines.append("Unknown.")
         }
         if let currentProblem { lines += ["  \(currentProblem.text)", "    \(currentProblem.advice)"] }
-        for problem in slots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
+        for problem in unusableSlots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
         for finding in findings where finding.verdict != .ready {
             let doubt = finding.verdict == .unknown ? " (unless \(unreachableNames) live)" : ""
             for problem in finding.problems {
@@ -194,7 +194,7 @@ extension Readiness {
         [
             "ready": verdict == .unknown ? .null : .bool(verdict == .ready),
             "trouble": currentProblem.map(\.json) ?? .null, "silent": .array(unreachableMembers.map { .string($0.text) }),
-            "slots": .array(slots.map(\.json)),
+            "slots": .array(unusableSlots.map(\.json)),
             "members": .array(
                 findings.map { finding in
                     [
@@ -209,7 +209,7 @@ extension Readiness {
 
 extension Readiness.Problem {
     fileprivate init(_ headline: Headline) {
-        self.init(text: headline.message, advice: ([headline.advice] + headline.items).joined(separator: " "))
+        self.init(text: headline.message, advice: ([headline.advice] + headline.details).joined(separator: " "))
     }
 
     fileprivate var json: JSON { ["text": .string(text), "advice": .string(advice)] }

@@ -5,9 +5,9 @@ import PatroniHA
 import PatroniSupport
 
 extension WhatIfSimulation {
-    mutating func performQuery(_ question: FactRequest, _ index: Int) -> StepResult {
+    mutating func performQuery(_ request: FactRequest, _ index: Int) -> StepResult {
         let me = members[index]
-        switch question {
+        switch request {
         case .statusOfPeers:
             let others = Situation.otherMembers(
                 cluster: isDCSAvailable ? dcs : nil, last: me.lastClusterWithLeader, me: me.name,
@@ -27,15 +27,15 @@ extension WhatIfSimulation {
         let replies = circle.map { name in
             FailsafeReply(name: name, response: failsafeResponse(of: name, to: asker))
         }
-        let answers = FailsafeResponses(replies)
-        return .failsafe(answers, members[index].lease.record(answers, for: request, at: now, settings))
+        let responses = FailsafeResponses(replies)
+        return .failsafe(responses, members[index].lease.record(responses, for: request, at: now, settings))
     }
 
     private mutating func failsafeResponse(of name: MemberName, to asker: WhatIfMember) -> FailsafeReply.Response {
         guard asker.isConnected, let index = members.firstIndex(where: { $0.name == name && $0.isConnected }) else {
             return .unreachable("no answer")
         }
-        let situation = Situation(observation(index), members[index].memory)
+        let situation = Situation(observation(index), members[index].ruleState)
         if let refusal = situation.failsafeRefusal(to: asker.name, isAcquiringLock: false) {
             return .refused(refusal.text)
         }
@@ -60,10 +60,10 @@ extension WhatIfSimulation {
         case .disconnectUpstream:
             members[index].disconnectUpstream()
             return .done(action)
-        case .announce, .assumeInitialRole, .recordHistory, .resumeReplay: return .done(action)
+        case .announceRole, .assumeInitialRole, .recordHistory, .resumeReplay: return .done(action)
         case .releaseLeaderLock: release(index)
         case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
-        case .claimInitialize, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys: break
+        case .createInitializeKey, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys: break
         }
         return .written(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
     }
@@ -75,7 +75,7 @@ extension WhatIfSimulation {
         }
         let response = requestLeaderLock(action, index)
         let outcome = members[index].lease.record(response, for: request, ttl: settings.ttl)
-        return .leaderLock(action, outcome ?? .lostTo(nil), members[index].lease.claim)
+        return .leaderLock(action, outcome ?? .lostTo(nil), members[index].lease.currentLease)
     }
 
     /// Applies a request for the leader lock to the model of the DCS, and returns the response.
@@ -94,16 +94,16 @@ extension WhatIfSimulation {
     /// Writes the new leader and the sealed standbys to `/sync`.
     private mutating func takeOverSync(_ index: Int) {
         let me = members[index].name
-        let terms = Promotion.Terms(
-            me: me, settings: settings, sync: dcs.sealedSyncState(including: me), canWaitForAny: true)
-        members[index].terms = terms
+        let terms = Promotion.SynchronousInputs(
+            me: me, settings: settings, sync: dcs.sealedSyncState(including: me), supportsQuorumCommit: true)
+        members[index].promotionTerms = terms
         dcs.sync = terms.nextSync
         dcs.sync.version = newVersion()
     }
 
     private mutating func release(_ index: Int) {
         members[index].lease.giveUp()
-        if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name { removeLeaderLock(after: pace.cycle) }
+        if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name { removeLeaderLock(after: timing.minimumCycleInterval) }
     }
 
     // MARK: Jobs
@@ -112,8 +112,8 @@ extension WhatIfSimulation {
         members[index].job = RunningJob(job: job, since: now)
         members[index].jobEndTime =
             switch job {
-            case .promote: now + pace.promotion
-            case .demote, .start, .restart, .follow, .checkDivergence: members[index].wasRunningInitially ? now + pace.stop : nil
+            case .promote: now + timing.promotionTime
+            case .demote, .start, .restart, .follow, .checkDivergence: members[index].wasRunningInitially ? now + timing.stopTime : nil
             // Cloning and rewinding can take very long, so they never finish in a simulation.
             default: nil
             }
@@ -125,7 +125,7 @@ extension WhatIfSimulation {
         members[index].jobEndTime = nil
         members[index].nextCycle = now
         let outcome = self.end(job, index)
-        members[index].memory.recordJobEnd(job, outcome, at: now, settings: settings)
+        members[index].ruleState.recordJobEnd(job, outcome, at: now, settings: settings)
     }
 
     private mutating func end(_ job: Job, _ index: Int) -> JobOutcome {
@@ -150,13 +150,13 @@ extension WhatIfSimulation {
     private mutating func beginSynchronous(_ index: Int) {
         let me = members[index].name
         let terms =
-            members[index].terms
-            ?? Promotion.Terms(me: me, settings: settings, sync: dcs.sync, canWaitForAny: true)
-        if members[index].terms == nil {
+            members[index].promotionTerms
+            ?? Promotion.SynchronousInputs(me: me, settings: settings, sync: dcs.sync, supportsQuorumCommit: true)
+        if members[index].promotionTerms == nil {
             dcs.sync = terms.nextSync
             dcs.sync.version = newVersion()
         }
-        let names = terms.names
+        let names = terms.standbyNames
         let needed = names.hasWildcard ? 1 : names.count
         if needed == 0 { return }
         let confirming = members.count { player in
@@ -164,13 +164,13 @@ extension WhatIfSimulation {
                 && (names.hasWildcard || names.names.contains { $0.matches(player.name) })
         }
         if confirming >= needed {
-            members[index].commitsFrom = now + pace.reconnection
+            members[index].commitsSucceedFrom = now + timing.reconnectionTime
         } else {
             // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least
             // one.
-            let delay = pace == .quick ? Duration.zero : settings.loopWait
-            members[index].commitsFrom =
-                settings.isSynchronousModeStrict ? nil : now + delay + pace.reconnection
+            let delay = timing == .quick ? Duration.zero : settings.loopWait
+            members[index].commitsSucceedFrom =
+                settings.isSynchronousModeStrict ? nil : now + delay + timing.reconnectionTime
         }
     }
 

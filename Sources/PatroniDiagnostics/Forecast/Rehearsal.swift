@@ -13,26 +13,26 @@ struct WhatIfSimulation {
 
         /// How long members take to detect a free leader lock and query the others, including waiting for a dead
         /// member.
-        var detection: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
+        var detectionTime: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
         /// How late the DCS removes an expired key.
         var expiryDelay: Duration { self == .quick ? .zero : .seconds(1) }
-        var promotion: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
-        var stop: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
+        var promotionTime: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
+        var stopTime: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
         /// How long a replica takes to stream from a new leader. A rejected WAL receiver waits five seconds before it
         /// retries.
-        var reconnection: Duration { self == .quick ? .milliseconds(50) : .seconds(5) }
+        var reconnectionTime: Duration { self == .quick ? .milliseconds(50) : .seconds(5) }
         /// The minimum interval between two HA cycles, because each one writes to the DCS.
-        var cycle: Duration { self == .quick ? .milliseconds(10) : .milliseconds(300) }
+        var minimumCycleInterval: Duration { self == .quick ? .milliseconds(10) : .milliseconds(300) }
     }
 
     let settings: ClusterSettings
-    let pace: Timing
+    let timing: Timing
     let startTime = Moment(nanoseconds: 1_000_000_000_000_000)
     /// The member that observes every event first.
-    private let first: MemberName?
+    private let fastestMember: MemberName?
     private let wallTime: WallTime
     private let failsafe: FailsafeMap
-    private var versions: Int64 = 0
+    private var lastKeyVersion: Int64 = 0
 
     private(set) var now: Moment
     var dcs: Cluster
@@ -53,12 +53,12 @@ struct WhatIfSimulation {
     }
 
     /// If `isAhead` is true, the member `first` has received slightly more WAL than the others.
-    init(_ live: LiveCluster, _ pace: Timing, first: MemberName? = nil, isAhead: Bool = false) {
+    init(_ live: LiveCluster, _ timing: Timing, fastestMember: MemberName? = nil, isAhead: Bool = false) {
         settings = live.settings
-        self.pace = pace
-        self.first = first
+        self.timing = timing
+        self.fastestMember = fastestMember
         wallTime = live.wallTime
-        failsafe = FailsafeMap(confirmed: live.cluster.failsafe ?? [:])
+        failsafe = FailsafeMap(confirmedMembers: live.cluster.failsafe ?? [:])
         now = startTime
         dcs = live.cluster
         let identifier = live.cluster.initialize.identifier
@@ -68,7 +68,7 @@ struct WhatIfSimulation {
         for index in members.indices where members[index].name == live.leader {
             members[index].renewLease(for: settings.ttl, at: now, ttl: settings.ttl)
         }
-        if let first { advance(first, isAhead) }
+        if let fastestMember { advance(fastestMember, isAhead) }
         for index in members.indices where members[index].isConnected { runCycle(index) }
         initializeLease(live)
     }
@@ -88,8 +88,8 @@ struct WhatIfSimulation {
     /// Sets up the lease. The leader is about to renew its lock in the quick case, and has just renewed it in the slow
     /// case.
     private mutating func initializeLease(_ live: LiveCluster) {
-        let left = pace == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
-        lockExpiry = now + left + pace.expiryDelay
+        let left = timing == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
+        lockExpiry = now + left + timing.expiryDelay
         let isSealing = live.cluster.reportedSealingObstacle(settings) == nil
         let unanswered = live.cluster.leaderMember?.sealing?.unresponsiveMembers ?? []
         for index in members.indices {
@@ -98,7 +98,7 @@ struct WhatIfSimulation {
                 members[index].renewLease(for: left, at: now, ttl: settings.ttl)
             } else if isSealing, !unanswered.contains(members[index].name), let leader = live.leader {
                 members[index].leaderMonitor.recordHeartbeat(
-                    from: leader, on: takeoverList.stamp, at: pace == .quick ? now - Heartbeat.period : now, settings)
+                    from: leader, on: takeoverList.qualifiedVersion, at: timing == .quick ? now - Heartbeat.period : now, settings)
             }
         }
     }
@@ -108,7 +108,7 @@ struct WhatIfSimulation {
     subscript(name: MemberName?) -> WhatIfMember? { members.first { $0.name == name } }
 
     /// The primary, if its commits succeed.
-    var writablePrimary: MemberName? { primary.flatMap { self[$0]?.commitsFrom.map { $0 <= now } == true ? $0 : nil } }
+    var writablePrimary: MemberName? { primary.flatMap { self[$0]?.commitsSucceedFrom.map { $0 <= now } == true ? $0 : nil } }
 
     /// The leader, if its PostgreSQL is a primary or the cluster is a standby cluster.
     var primary: MemberName? {
@@ -136,9 +136,9 @@ struct WhatIfSimulation {
 
     private var nextEvent: Moment? {
         var moments = members.filter { $0.connectivity != .dead }.flatMap { player in
-            [player.nextCycle, player.jobEndTime, player.commitsFrom.flatMap { $0 > now ? $0 : nil }]
-                + (player.lease.claim == .none && player.unreachableLeader == nil
-                    ? [player.leaderMonitor.nextProbe, player.leaderMonitor.nextChange].filter { $0.map { $0 > now } ?? false }
+            [player.nextCycle, player.jobEndTime, player.commitsSucceedFrom.flatMap { $0 > now ? $0 : nil }]
+                + (player.lease.currentLease == .none && player.unreachableLeader == nil
+                    ? [player.leaderMonitor.nextProbe, player.leaderMonitor.nextReachabilityChange].filter { $0.map { $0 > now } ?? false }
                     : [])
         }
         if !dcs.isUnlocked, isDCSAvailable { moments.append(lockExpiry) }
@@ -157,12 +157,12 @@ struct WhatIfSimulation {
     /// Removes the leader lock and schedules an early HA cycle on all connected members.
     mutating func removeLeaderLock(after notice: Duration? = nil) {
         dcs.leader = nil
-        wake(after: notice ?? pace.detection)
+        wake(after: notice ?? timing.detectionTime)
     }
 
     mutating func wake(after notice: Duration) {
         for index in members.indices where members[index].isConnected {
-            let own = members[index].name == first ? Duration.zero : .milliseconds(400)
+            let own = members[index].name == fastestMember ? Duration.zero : .milliseconds(400)
             // This replaces the regular HA cycle, in which another member might run before `first`.
             members[index].nextCycle = now + notice + own
         }
@@ -170,15 +170,15 @@ struct WhatIfSimulation {
 
     /// Updates whether the member can still reach the leader, for sealed failover.
     private mutating func checkLeaderHeartbeat(_ index: Int) {
-        guard let leader = members[index].leaderMonitor.leader, members[index].lease.claim == .none else { return }
+        guard let leader = members[index].leaderMonitor.leader, members[index].lease.currentLease == .none else { return }
         let isHeard = members[index].isConnected && self[leader]?.isConnected == true
-        if isHeard { return members[index].leaderMonitor.recordHeartbeat(from: leader, on: takeoverList.stamp, at: now, settings) }
+        if isHeard { return members[index].leaderMonitor.recordHeartbeat(from: leader, on: takeoverList.qualifiedVersion, at: now, settings) }
         if let due = members[index].leaderMonitor.nextProbe, now >= due {
             members[index].leaderMonitor.recordProbe(isServerAlive: false, at: now)
         }
         let missed = members[index].leaderMonitor.unreachableLeader(at: now)
         // Among equal successors the fastest one wins. With `/sync`, the rules choose.
-        let isSlower = takeoverList.key == .successors && members[index].name != first
+        let isSlower = takeoverList.key == .successors && members[index].name != fastestMember
         if missed != members[index].unreachableLeader { members[index].nextCycle = now + (isSlower ? .seconds(1) : .zero) }
         members[index].unreachableLeader = missed
     }
@@ -192,10 +192,10 @@ struct WhatIfSimulation {
             now: now, wallTime: wallTime + (now - startTime), me: player.name, tags: player.tags, settings: settings,
             dcs: seesDCS ? .cluster(dcs) : .unreachable(Self.outageError),
             lastClusterWithLeader: player.lastClusterWithLeader, directory: player.directory, server: player.server,
-            job: player.job, lease: player.lease.claim, mayBootstrap: false)
+            job: player.job, lease: player.lease.currentLease, mayBootstrap: false)
         observation.watchdogProblem = player.watchdogProblem
         observation.failsafe = FailsafeView(
-            peers: failsafe.peers(of: player.name), promise: player.lease.promise,
+            peers: failsafe.peers(of: player.name), promise: player.lease.failsafePromise,
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: startTime) })
         observation.sealing.unreachableLeader = player.leaderMonitor.unreachableLeader(at: now)
         observation.sealing.isUnreachableForAll = player.leaderMonitor.isUnreachableForAll(at: now)
@@ -209,13 +209,13 @@ struct WhatIfSimulation {
 
     private mutating func runCycle(_ index: Int) {
         if isDCSAvailable, members[index].isConnected, !dcs.isUnlocked { members[index].lastClusterWithLeader = dcs }
-        var cycle = Cycle(observation(index), members[index].memory)
+        var cycle = DecisionCycle(observation(index), members[index].ruleState)
         var again: Duration?
         deciding: while true {
             let verdict = cycle.next()
-            members[index].memory = cycle.memory
+            members[index].ruleState = cycle.ruleState
             switch verdict.decision {
-            case .ask(let question): cycle.record(performQuery(question, index))
+            case .fetch(let request): cycle.record(performQuery(request, index))
             case .act(let action, let reason):
                 if action == .clearFailoverRequest, reason != .requestFulfilled { refusal = reason }
                 if case .begin(let job) = action {
@@ -232,14 +232,14 @@ struct WhatIfSimulation {
                 break deciding
             }
         }
-        members[index].memory = cycle.memory
+        members[index].ruleState = cycle.ruleState
         publish(index)
-        members[index].nextCycle = now + max(pace.cycle, min(again ?? settings.loopWait, settings.loopWait))
+        members[index].nextCycle = now + max(timing.minimumCycleInterval, min(again ?? settings.loopWait, settings.loopWait))
     }
 
-    private mutating func recordReason(_ reason: Reason, _ cycle: Cycle, _ index: Int) {
+    private mutating func recordReason(_ reason: Reason, _ cycle: DecisionCycle, _ index: Int) {
         members[index].reason = reason
-        let situation = Situation(cycle.observation, cycle.memory, cycle.facts)
+        let situation = Situation(cycle.observation, cycle.ruleState, cycle.facts)
         if situation.isUnlocked { members[index].obstacle = reason.obstacle(situation) }
     }
 
@@ -258,7 +258,7 @@ struct WhatIfSimulation {
     }
 
     mutating func newVersion() -> KeyVersion {
-        versions += 1
-        return KeyVersion("rehearsed \(versions)")
+        lastKeyVersion += 1
+        return KeyVersion("rehearsed \(lastKeyVersion)")
     }
 }

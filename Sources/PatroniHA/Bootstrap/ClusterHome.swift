@@ -18,7 +18,7 @@ package struct AlternateLocation: Sendable, Hashable {
         case dcs(String, inUse: String)
     }
 
-    package enum Finding: Sendable, Hashable {
+    package enum SearchResult: Sendable, Hashable {
         case cluster(Cluster)
         /// The location is unreachable, so it might or might not contain the cluster.
         case unreachable(DCSError)
@@ -27,12 +27,12 @@ package struct AlternateLocation: Sendable, Hashable {
     package var kind: Kind
     /// The name of the location in messages.
     package var name: String
-    package var finding: Finding
+    package var searchResult: SearchResult
 
-    package init(_ kind: Kind, _ name: String, _ finding: Finding) {
+    package init(_ kind: Kind, _ name: String, _ searchResult: SearchResult) {
         self.kind = kind
         self.name = name
-        self.finding = finding
+        self.searchResult = searchResult
     }
 }
 
@@ -58,7 +58,7 @@ package enum ClusterLocation: Sendable, Hashable {
     package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName) -> ClusterLocation {
         var home = ClusterLocation.here
         for location in locations {
-            switch location.finding {
+            switch location.searchResult {
             case .unreachable(let failure): if home == .here { home = .unknown(location, failure) }
             case .cluster(let cluster):
                 guard isOwnCluster(cluster, directory) else { continue }

@@ -5,7 +5,7 @@ import PatroniClusterModel
 enum EmptyDataDirectory {
     static let table = RuleTable(
         "empty-data-directory", "The data directory is empty, unreadable or out of reach.",
-        when: { $0.control == nil && ($0.server == .stopped || $0.observation.directory == .empty) },
+        when: { $0.controlData == nil && ($0.server == .stopped || $0.observation.directory == .empty) },
         [
             Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") { situation in
                 situation.isPaused && situation.server != .stopped ? .settled(.directoryVanished, again: .seconds(1)) : nil
@@ -45,7 +45,7 @@ enum EmptyDataDirectory {
                     .act(.begin(.bootstrapStandbyLeader), because: .bootstrappingStandbyLeader)
                 case .written: .act(.begin(.bootstrap), because: .bootstrapping)
                 case .conflict: .settled(.lostInitializeRace, again: .seconds(1))
-                case .unknown(let failure): .settled(.initializeUnknown(failure), again: .seconds(1))
+                case .unknown(let failure): .settled(.initializeKeyOutcomeUnknown(failure), again: .seconds(1))
                 }
             },
             Rule("create-without-watchdog", "Who may not lead creates no cluster: its first member leads it (HA-298).")
@@ -59,10 +59,10 @@ enum EmptyDataDirectory {
             Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { situation in
                 guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion, situation.observation.mayBootstrap
                 else { return nil }
-                return .act(.claimInitialize, because: .bootstrapping)
+                return .act(.createInitializeKey, because: .bootstrapping)
             },
             Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") { situation in
-                guard let failure = situation.memory.cloneFailure, let left = situation.backoff(failure) else { return nil }
+                guard let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure) else { return nil }
                 return .settled(.cloneFailed(failure.reason), again: left)
             },
             Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { situation in
@@ -71,7 +71,7 @@ enum EmptyDataDirectory {
                 }
                 // After a failed attempt, clone from the leader itself.
                 let source =
-                    situation.memory.cloneFailure == nil ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
+                    situation.ruleState.cloneFailure == nil ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
                 return .act(.begin(.clone(from: source)), because: .cloning(source))
             },
             Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") { situation in

@@ -5,10 +5,10 @@ import PatroniClusterModel
 enum FinishingBootstrap {
     static let table = RuleTable(
         "finishing-bootstrap", "Our own attempt to create the cluster has ended.",
-        when: { $0.memory.bootstrap != .inactive && $0.job == nil },
+        when: { $0.ruleState.bootstrap != .inactive && $0.job == nil },
         [
             Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { situation in
-                guard case .failed(let why) = situation.memory.bootstrap else { return nil }
+                guard case .failed(let why) = situation.ruleState.bootstrap else { return nil }
                 let isOurs = situation.cluster?.initialize == .inProgress
                 if isOurs, !situation.hasPerformed(.cancelInitialize) {
                     return .act(.cancelInitialize, because: .bootstrapFailed(why))
@@ -26,41 +26,41 @@ enum FinishingBootstrap {
             Rule("identify", "The cluster's identity comes first: from now on no other member initialises it (HA-054).")
             {
                 situation in
-                guard situation.memory.bootstrap == .finished, let own = situation.systemIdentifier,
+                guard situation.ruleState.bootstrap == .finished, let own = situation.systemIdentifier,
                     situation.cluster?.initialize.identifier != own, !situation.hasPerformed(.writeInitialize(own))
                 else { return nil }
                 return .act(.writeInitialize(own), because: .finishingBootstrap)
             },
             Rule("configure", "Members that come later find their settings in the store.") { situation in
-                guard situation.memory.bootstrap == .finished, situation.cluster?.configuration == nil,
+                guard situation.ruleState.bootstrap == .finished, situation.cluster?.configuration == nil,
                     !situation.hasPerformed(.restoreConfiguration)
                 else { return nil }
                 return .act(.restoreConfiguration, because: .finishingBootstrap)
             },
             Rule("lead", "The key is taken only at the very end (HA-058).") { situation in
-                guard situation.memory.bootstrap == .finished, !situation.holdsLeaderLock, situation.facts.acquisition == nil else {
+                guard situation.ruleState.bootstrap == .finished, !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil else {
                     return nil
                 }
                 return .act(.acquireLeaderLock, because: .finishingBootstrap)
             },
             Rule("unknown", "Whether the key is ours shows at the next turn.") { situation in
-                guard situation.memory.bootstrap == .finished, case .unknown(let failure)? = situation.facts.acquisition else {
+                guard situation.ruleState.bootstrap == .finished, case .unknown(let failure)? = situation.facts.lockAcquisition else {
                     return nil
                 }
                 return .settled(.raceUndecided(failure), again: .milliseconds(200))
             },
             Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
                 situation in
-                guard situation.memory.bootstrap == .finished, case .lostTo? = situation.facts.acquisition else { return nil }
+                guard situation.ruleState.bootstrap == .finished, case .lostTo? = situation.facts.lockAcquisition else { return nil }
                 return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
             },
             Rule("announce", "A primary from now on, or a standby leader.") { situation in
                 let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary
-                guard situation.memory.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role)) else { return nil }
+                guard situation.ruleState.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role)) else { return nil }
                 return .act(.assumeInitialRole(role), because: .initializedCluster)
             },
             Rule("done", "The cluster exists.") { situation in
-                situation.memory.bootstrap == .finished ? .settled(.initializedCluster, again: .zero) : nil
+                situation.ruleState.bootstrap == .finished ? .settled(.initializedCluster, again: .zero) : nil
             },
         ])
 }

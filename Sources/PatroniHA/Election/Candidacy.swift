@@ -18,7 +18,7 @@ package struct Candidacy: Sendable {
 
     /// Returns why the member cannot be promoted, or nil. `chosen` is the candidate that an operator specified.
     package func obstacle(for name: MemberName, _ tags: Tags, chosen: MemberName? = nil) -> PromotionObstacle? {
-        if !tags.isEligibleForPromotion { return .notAllowed }
+        if !tags.isEligibleForPromotion { return .taggedNoFailover }
         if let chosen, chosen != name { return .notChosen(chosen) }
         return isOutsideSync(name) && !isManualFailover(to: name) ? .notSynchronous : nil
     }
@@ -52,9 +52,9 @@ package struct Candidacy: Sendable {
 
     /// Returns an obstacle to promotion that does not resolve itself over time.
     package func permanentObstacle(for peer: PeerStatus) -> PromotionObstacle? {
-        guard let answer = peer.response else { return .unreachable }
-        if !(cluster?.member(peer.name)?.tags ?? answer.tags).isEligibleForPromotion { return .notAllowed }
-        if answer.hasWatchdogFailed { return .watchdog }
+        guard let response = peer.response else { return .unreachable }
+        if !(cluster?.member(peer.name)?.tags ?? response.tags).isEligibleForPromotion { return .taggedNoFailover }
+        if response.hasWatchdogFailed { return .watchdogUnusable }
         return isOutsideFailsafe(peer.name) ? .notInFailsafeMap : nil
     }
 

@@ -51,11 +51,11 @@ extension ElectionReport {
     /// bootstrapped yet.
     package init?(_ situation: Situation, end: Reason, peers: [PeerStatus]? = nil) {
         guard let cluster = situation.cluster, cluster.isUnlocked, case .done = cluster.initialize,
-            situation.facts.acquisition != .held, end != .disconnectingFromFormerLeader
+            situation.facts.lockAcquisition != .held, end != .disconnectingFromFormerLeader
         else { return nil }
-        let answers = peers ?? situation.facts.peers
+        let responses = peers ?? situation.facts.peers
         let others = situation.allOtherMembers.map { member in
-            Candidate(member.name, situation.obstacle(for: member, among: answers))
+            Candidate(member.name, situation.obstacle(for: member, among: responses))
         }
         self.init(
             me: situation.me, formerLeader: situation.observation.lastClusterWithLeader?.leader?.name,
@@ -74,15 +74,15 @@ extension Situation {
     }
 
     /// Infers, from the locally available information, why the rules on `member` would not promote it.
-    func obstacle(for member: Member, among answers: [PeerStatus]?) -> PromotionObstacle? {
-        guard let peer = answers?.first(where: { $0.name == member.name }) else {
+    func obstacle(for member: Member, among responses: [PeerStatus]?) -> PromotionObstacle? {
+        guard let peer = responses?.first(where: { $0.name == member.name }) else {
             return stateObstacle(for: member) ?? staticObstacle(for: member.name, member.tags) ?? .notQueried
         }
-        guard let answer = peer.response else { return stateObstacle(for: member) ?? .unreachable }
-        let tags = cluster?.member(member.name)?.tags ?? answer.tags
-        if !answer.isInRecovery, answer.position != nil { return tags.isEligibleForPromotion ? .primaryWithoutLock : .notAllowed }
+        guard let response = peer.response else { return stateObstacle(for: member) ?? .unreachable }
+        let tags = cluster?.member(member.name)?.tags ?? response.tags
+        if !response.isInRecovery, response.position != nil { return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover }
         if let obstacle = staticObstacle(for: member.name, tags) ?? obstacle(for: peer) { return obstacle }
-        return rivalObstacle(for: peer, answers ?? [])
+        return rivalObstacle(for: peer, responses ?? [])
     }
 
     /// Returns the obstacle implied by the state in the member key, which can explain a missing response.
@@ -97,17 +97,17 @@ extension Situation {
 
     /// Returns an obstacle that can be determined without querying the member.
     private func staticObstacle(for name: MemberName, _ tags: Tags) -> PromotionObstacle? {
-        if tags.isEligibleForPromotion, isPaused { return request?.candidate == name ? nil : .paused }
-        return candidacy.obstacle(for: name, tags, chosen: RaceOnRequest.isDue(self) ? request?.candidate : nil)
+        if tags.isEligibleForPromotion, isPaused { return failoverRequest?.candidate == name ? nil : .paused }
+        return candidacy.obstacle(for: name, tags, chosen: RaceOnRequest.isDue(self) ? failoverRequest?.candidate : nil)
     }
 
     /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a higher priority.
-    private func rivalObstacle(for peer: PeerStatus, _ answers: [PeerStatus]) -> PromotionObstacle? {
+    private func rivalObstacle(for peer: PeerStatus, _ responses: [PeerStatus]) -> PromotionObstacle? {
         guard let position = peer.response?.position else { return .notRunning }
-        var rivals = answers.compactMap { other in
-            other.name == peer.name ? nil : other.response.flatMap { answer in rival(other.name, answer) }
+        var rivals = responses.compactMap { other in
+            other.name == peer.name ? nil : other.response.flatMap { response in rival(other.name, response) }
         }
-        if isEligibleForPromotion, let running { rivals.append((me, running.position, observation.tags.failoverPriority)) }
+        if isEligibleForPromotion, let runningServer { rivals.append((me, runningServer.position, observation.tags.failoverPriority)) }
         if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
             return .behind(ahead.name, position.lag(behind: ahead.position))
         }
@@ -120,9 +120,9 @@ extension Situation {
 
     private typealias Rival = (name: MemberName, position: LSN, priority: Int)
 
-    private func rival(_ name: MemberName, _ answer: PeerResponse) -> Rival? {
-        let tags = cluster?.member(name)?.tags ?? answer.tags
-        guard tags.isEligibleForPromotion, !answer.hasWatchdogFailed, let position = answer.position else { return nil }
+    private func rival(_ name: MemberName, _ response: PeerResponse) -> Rival? {
+        let tags = cluster?.member(name)?.tags ?? response.tags
+        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position else { return nil }
         return (name, position, tags.failoverPriority)
     }
 }

@@ -9,16 +9,16 @@ enum FinalVotes {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
     static func mustDisconnect(_ situation: Situation) -> Bool {
         guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true, canDisconnect(situation),
-            situation.running?.isStreaming == true
+            situation.runningServer?.isStreaming == true
         else { return false }
         return isWithinGracePeriod(situation)
-            && !situation.isWithin(situation.settings.primaryRaceBackoff, of: situation.memory.unlockedSince)
+            && !situation.isWithin(situation.settings.primaryRaceBackoff, of: situation.ruleState.unlockedSince)
     }
 
     /// Whether the voter's LSN is final. Members that run Patroni never disconnect, so their votes are accepted as they
     /// are.
     static func isFinal(_ voter: PeerStatus, _ situation: Situation) -> Bool {
-        guard voter.response?.isReceiving == true, isWithinGracePeriod(situation) else { return true }
+        guard voter.response?.isReceivingWAL == true, isWithinGracePeriod(situation) else { return true }
         let member = situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
         return member?.sealing == nil
     }
@@ -31,6 +31,6 @@ enum FinalVotes {
 
     /// PostgreSQL before 13 would need a restart to disconnect.
     private static func canDisconnect(_ situation: Situation) -> Bool {
-        !situation.isPaused && (situation.running?.version ?? 0) >= 130_000
+        !situation.isPaused && (situation.runningServer?.version ?? 0) >= 130_000
     }
 }

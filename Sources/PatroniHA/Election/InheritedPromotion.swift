@@ -12,11 +12,11 @@ enum InheritedPromotion {
     static let table = RuleTable(
         "inherited-promotion",
         "A promotion request is pending, or this agent has just begun and the one before it held the leader key.",
-        when: { $0.memory.mayInheritPromotion == true || hasUnsupervisedRequest($0) },
+        when: { $0.ruleState.mayInheritPromotion == true || hasUnsupervisedRequest($0) },
         [
             Rule("stop", "A standby may have an order to promote that this agent knows nothing of: stop it first.") {
                 situation in
-                guard situation.job == nil, situation.running?.isPrimary == false else { return nil }
+                guard situation.job == nil, situation.runningServer?.isPrimary == false else { return nil }
                 return .act(.begin(.demote(.offline)), because: .inheritedPromotion)
             }
         ])

@@ -7,7 +7,7 @@ import PatroniSupport
 enum LeaderRace {
     static let table = RuleTable(
         "leader-race", "No member holds the leader key, and PostgreSQL answers.",
-        when: { $0.isUnlocked && $0.running != nil },
+        when: { $0.isUnlocked && $0.runningServer != nil },
         [
             outcome, eligibility, RaceUnderFailsafe.rules, RestoredDCS.electionRules, RaceOnRequest.rules,
             [UnrecordedTimeline.rule], RaceComparison.rules,
@@ -19,46 +19,46 @@ enum LeaderRace {
             "won-clear-request",
             "The operator's request has led to a new leader (HA-121); in maintenance mode it stays until the promotion is through (HA-392)."
         ) { situation in
-            guard situation.facts.acquisition == .held, situation.request != nil, !situation.hasPerformed(.clearFailoverRequest),
+            guard situation.facts.lockAcquisition == .held, situation.failoverRequest != nil, !situation.hasPerformed(.clearFailoverRequest),
                 !situation.isPaused || situation.isPrimary || situation.isStandbyCluster
             else { return nil }
             return .act(.clearFailoverRequest, because: .requestFulfilled)
         },
         Rule("won-as-primary", "Already a primary: nothing to promote.") { situation in
-            situation.facts.acquisition == .held && situation.isPrimary ? .settled(.acquiredAsPrimary, again: .zero) : nil
+            situation.facts.lockAcquisition == .held && situation.isPrimary ? .settled(.acquiredAsPrimary, again: .zero) : nil
         },
         Rule(
             "won-standby-cluster",
             "The leader of a standby cluster stays a standby; it follows the remote from the next turn on (HA-349)."
         ) { situation in
-            guard situation.facts.acquisition == .held, situation.isStandbyCluster else { return nil }
-            if situation.memory.role != .standbyLeader {
-                return .act(.announce(.standbyLeader), because: .standbyLeaderByAcquiring)
+            guard situation.facts.lockAcquisition == .held, situation.isStandbyCluster else { return nil }
+            if situation.ruleState.role != .standbyLeader {
+                return .act(.announceRole(.standbyLeader), because: .standbyLeaderByAcquiring)
             }
             return .settled(.standbyLeaderByAcquiring, again: .zero)
         },
         Rule("won", "The key is ours: become what it says (HA-103).") { situation in
-            situation.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedByAcquiring) : nil
+            situation.facts.lockAcquisition == .held ? .act(.begin(.promote), because: .promotedByAcquiring) : nil
         },
         Rule(
             "undecided-primary",
             "The answer was lost, and no lease protects us any more: another member may have won (HA-041)."
         ) { situation in
-            guard case .unknown? = situation.facts.acquisition, situation.isPrimary, !situation.isPaused, situation.remainingLease == .zero else {
+            guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused, situation.remainingLease == .zero else {
                 return nil
             }
             return .act(.begin(.demote(.offline)), because: .demotedDCSUnreachable)
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
-            guard case .unknown(let failure)? = situation.facts.acquisition else { return nil }
+            guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
         Rule("lost-as-primary", "Another member leads now (HA-104).") { situation in
-            guard case .lostTo? = situation.facts.acquisition, situation.isPrimary, !situation.isPaused else { return nil }
+            guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else { return nil }
             return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
         },
         Rule("lost", "Another member leads now; the next turn follows (HA-104).") { situation in
-            if case .lostTo? = situation.facts.acquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
+            if case .lostTo? = situation.facts.lockAcquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
         },
     ]
 
@@ -75,11 +75,11 @@ enum LeaderRace {
                 ? .settled(.disconnectingFromFormerLeader, again: .zero) : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
         Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
-            guard let until = situation.memory.raceBackoffUntil, situation.observation.now < until, !situation.isPrimary else { return nil }
+            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until, !situation.isPrimary else { return nil }
             return .settled(.backingOff, again: until - situation.observation.now)
         },
         Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { situation in
-            guard situation.isPaused, !situation.isPrimary, situation.request?.candidate != situation.me || situation.request?.scheduledAt != nil
+            guard situation.isPaused, !situation.isPrimary, situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
             else { return nil }
             return .settled(.notHealthiestWhilePaused)
         },
@@ -136,11 +136,11 @@ enum LeaderRace {
             "primary_race_backoff: the old primary has lost the key, not us, and still writes; it may come back (HA-084)."
         ) { situation in
             let window = situation.settings.primaryRaceBackoff
-            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster, situation.request?.candidate == nil,
-                let since = situation.memory.unlockedSince, let before = situation.memory.earlierPosition
+            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster, situation.failoverRequest?.candidate == nil,
+                let since = situation.ruleState.unlockedSince, let before = situation.ruleState.earlierPosition
             else { return nil }
             let left = since + window - situation.observation.now
-            let grows = situation.running?.isStreaming == true && situation.position > before
+            let grows = situation.runningServer?.isStreaming == true && situation.position > before
             guard left > .zero && grows || left > window - situation.settings.loopWait else { return nil }
             return .settled(.raceBackoff(left: left), again: min(left, .seconds(1)))
         },

@@ -6,8 +6,8 @@ import PatroniSupport
 /// A reason why a member cannot become the leader (HA-111, HA-112).
 package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     case unreachable
-    case notAllowed
-    case watchdog
+    case taggedNoFailover
+    case watchdogUnusable
     case notRunning
     case starting
     case withoutData
@@ -18,7 +18,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case olderTimeline(Timeline)
     case unknownTimeline
     /// The member's timeline has the recorded ID but was created by another promotion.
-    case otherTimeline(Timeline)
+    case conflictingTimeline(Timeline)
     case notSynchronous
     case tooFewVotes(Int, needed: Int)
     case lowerPriority(than: MemberName, theirs: Int, ours: Int)
@@ -38,7 +38,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     /// The member has promised, or might have promised, to let these members continue in failsafe mode.
     case failsafePromise([MemberName])
     /// The outcome of the member's request for the leader lock is unknown.
-    case undecided
+    case lockOutcomeUnknown
     /// Another member acquired the leader lock first.
     case lostRace
     case busy(String)
@@ -48,9 +48,9 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case other(String)
 
     private enum CodingKeys: String, CodingKey {
-        case unreachable, notAllowed, watchdog, notRunning, starting, withoutData, tooFarBehind, behind, olderTimeline
-        case unknownTimeline, otherTimeline, notSynchronous, tooFewVotes, lowerPriority, paused, notChosen
-        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown", notInFailsafeMap, failsafePromise = "promised", undecided
+        case unreachable, taggedNoFailover = "notAllowed", watchdogUnusable = "watchdog", notRunning, starting, withoutData, tooFarBehind, behind, olderTimeline
+        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, paused, notChosen
+        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown", notInFailsafeMap, failsafePromise = "promised", lockOutcomeUnknown = "undecided"
         case lostRace, busy, notQueried = "notAsked", other
     }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, needed }
@@ -60,8 +60,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     package var description: String {
         switch self {
         case .unreachable: "does not answer"
-        case .notAllowed: "is tagged nofailover"
-        case .watchdog: "has no working watchdog"
+        case .taggedNoFailover: "is tagged nofailover"
+        case .watchdogUnusable: "has no working watchdog"
         case .notRunning: "has no running PostgreSQL"
         case .starting: "is still starting PostgreSQL"
         case .withoutData: "has no data yet"
@@ -69,7 +69,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .behind(let other, let lag): "is \(lag.humanReadable) behind \(other)"
         case .olderTimeline(let timeline): "is on the older timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
-        case .otherTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
+        case .conflictingTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
         case .notSynchronous: "is not in the synchronous set"
         case .tooFewVotes(let votes, let needed): "has \(votes) of \(needed) votes"
         case .lowerPriority(let other, let theirs, let ours):
@@ -84,7 +84,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
         case .failsafePromise(let others):
             "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
-        case .undecided: "does not know yet whether the leader key is its own"
+        case .lockOutcomeUnknown: "does not know yet whether the leader key is its own"
         case .lostRace: "tried to take the leader key, another member was faster"
         case .busy(let task): "is busy: \(task)"
         case .notQueried: "was not asked"
@@ -96,8 +96,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     package var code: String {
         switch self {
         case .unreachable: "unreachable"
-        case .notAllowed: "nofailover"
-        case .watchdog: "watchdog"
+        case .taggedNoFailover: "nofailover"
+        case .watchdogUnusable: "watchdog"
         case .notRunning: "not_running"
         case .starting: "starting"
         case .withoutData: "no_data"
@@ -105,7 +105,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .behind: "behind"
         case .olderTimeline: "older_timeline"
         case .unknownTimeline: "unknown_timeline"
-        case .otherTimeline: "other_timeline"
+        case .conflictingTimeline: "other_timeline"
         case .notSynchronous: "not_synchronous"
         case .tooFewVotes: "too_few_votes"
         case .lowerPriority: "lower_priority"
@@ -117,7 +117,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .raceBackoff: "settling_down"
         case .notInFailsafeMap: "not_in_failsafe"
         case .failsafePromise: "promised"
-        case .undecided: "undecided"
+        case .lockOutcomeUnknown: "undecided"
         case .lostRace: "lost_race"
         case .busy: "busy"
         case .notQueried: "not_asked"
@@ -131,9 +131,9 @@ extension Reason {
     /// not prevent promotion.
     package func obstacle(_ situation: Situation) -> PromotionObstacle? {
         switch self {
-        case .notAllowedToLead, .demotedNotAllowed: .notAllowed
-        case .withoutWatchdog, .releasedWithoutWatchdog, .demotedWithoutWatchdog: .watchdog
-        case .olderTimeline(let own, let recorded) where own == recorded: .otherTimeline(recorded)
+        case .notAllowedToLead, .demotedNotAllowed: .taggedNoFailover
+        case .withoutWatchdog, .releasedWithoutWatchdog, .demotedWithoutWatchdog: .watchdogUnusable
+        case .olderTimeline(let own, let recorded) where own == recorded: .conflictingTimeline(recorded)
         case .olderTimeline(let own, _): own.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .demotedNotHealthiest: situation.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .tooFarBehind(let lag): .tooFarBehind(lag)
@@ -146,7 +146,7 @@ extension Reason {
         case .backingOff: .backingOff
         case .raceBackoff(let left): .raceBackoff(left: left)
         case .notInFailsafeMap: .notInFailsafeMap
-        case .mayHavePromised(let others): .failsafePromise(others)
+        case .mayHaveFailsafePromise(let others): .failsafePromise(others)
         case .boundByFailsafePromise(let leader): .failsafePromise([leader])
         case .yieldingTo(let peer): .notChosen(peer)
         case .notSynchronous: .notSynchronous
@@ -155,7 +155,7 @@ extension Reason {
             .lockHeldByOtherAgent:
             .other("is not eligible: \(text(situation.me))")
         case .lostRace: .lostRace
-        case .raceUndecided: .undecided
+        case .raceUndecided: .lockOutcomeUnknown
         case .waitingForLeaderToBootstrap, .cloneFailed, .releasedEmptyDirectory: .withoutData
         case .starting, .stillStarting, .startingAfterDemotion, .startingPrimary, .startingAsSecondary,
             .startedReadOnly:

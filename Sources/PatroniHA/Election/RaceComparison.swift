@@ -33,7 +33,7 @@ enum RaceComparison {
             "ask-the-others",
             "Positions in the store are a loop old; only the members themselves know where they are (HA-095)."
         ) { situation in
-            situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
+            situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
         Rule("primary-alive", "It lost the key but goes on writing; promoting now would fork history (HA-098).") {
             situation in
@@ -80,19 +80,19 @@ enum RaceComparison {
     /// others but must not be chosen (HA-118).
     private static func competitors(_ situation: Situation) -> [PeerStatus] {
         (situation.facts.peers ?? []).filter { peer in
-            guard let answer = peer.response, !answer.hasWatchdogFailed else { return false }
+            guard let response = peer.response, !response.hasWatchdogFailed else { return false }
             // LSNs of different databases are not comparable, so after a major upgrade a member with the old database
             // does not compete.
-            if let theirs = answer.systemIdentifier, theirs == situation.cluster?.upgrade?.oldIdentifier,
+            if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldIdentifier,
                 situation.systemIdentifier == situation.cluster?.upgrade?.newIdentifier
             {
                 return false
             }
-            if RaceOnRequest.isDue(situation), situation.request?.leader == peer.name { return false }
+            if RaceOnRequest.isDue(situation), situation.failoverRequest?.leader == peer.name { return false }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history.
-            if answer.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
-                let theirs = answer.timeline, theirs < recorded
+            if response.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
+                let theirs = response.timeline, theirs < recorded
             {
                 return false
             }
@@ -100,9 +100,9 @@ enum RaceComparison {
                 if situation.settings.synchronousMode == .on { return false }
                 // The leader in `/sync` has every commit acknowledged since it was recorded there, so no unlisted
                 // replica has more of them.
-                if sync.leader?.matches(situation.me) == true, answer.isInRecovery { return false }
+                if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
-            return tags(peer, answer, situation).isEligibleForPromotion || isVoter(peer, situation)
+            return tags(peer, response, situation).isEligibleForPromotion || isVoter(peer, situation)
         }
     }
 
@@ -112,8 +112,8 @@ enum RaceComparison {
         !situation.candidacy.isOutsideFailsafe(peer.name)
     }
 
-    private static func tags(_ peer: PeerStatus, _ answer: PeerResponse, _ situation: Situation) -> Tags {
-        situation.cluster?.member(peer.name)?.tags ?? answer.tags
+    private static func tags(_ peer: PeerStatus, _ response: PeerResponse, _ situation: Situation) -> Tags {
+        situation.cluster?.member(peer.name)?.tags ?? response.tags
     }
 
     private static func priority(_ peer: PeerStatus, _ situation: Situation) -> Int {
@@ -155,15 +155,15 @@ enum RaceComparison {
     /// This applies to a standby cluster, to one that was promoted without a leader until it has one, and to the
     /// replicas of a primary that keeps writing after its agent died.
     private static func isCatchingUp(_ situation: Situation, with peer: PeerStatus) -> Bool {
-        let isFed = isReplicatingFromRemote(situation) || peer.response?.isReceiving == true && !isSynchronous(situation)
-        guard isFed, let position = peer.response?.position, situation.running?.isStreaming == true,
-            !situation.isWithin(situation.settings.loopWait, of: situation.memory.unlockedSince)
+        let isFed = isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !isSynchronous(situation)
+        guard isFed, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
+            !situation.isWithin(situation.settings.loopWait, of: situation.ruleState.unlockedSince)
         else { return false }
         return situation.position.lag(behind: position) <= situation.settings.maximumLagOnFailover
     }
 
     private static func isReplicatingFromRemote(_ situation: Situation) -> Bool {
-        situation.isStandbyCluster || situation.memory.target == .remote
+        situation.isStandbyCluster || situation.ruleState.configuredUpstream == .remote
             || situation.observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
     }
 

@@ -10,17 +10,17 @@ enum RaceOnRequest {
             "candidate-needs-votes",
             "With quorum commit a switchover may not lose anything, even if the old leader died on the way (HA-102); a manual failover may (HA-196)."
         ) { situation in
-            guard isDue(situation), situation.request?.candidate == situation.me, situation.request?.isSwitchover == true,
+            guard isDue(situation), situation.failoverRequest?.candidate == situation.me, situation.failoverRequest?.isSwitchover == true,
                 RaceComparison.usesQuorum(situation)
             else { return nil }
-            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .ask(.statusOfPeers) }
+            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
             return RaceComparison.checkQuorum(situation)
         },
         Rule(
             "candidate-is-behind",
             "The leader died before it looked at its candidate: a switchover may not fork history, a manual failover may (HA-097)."
         ) { situation in
-            guard isDue(situation), situation.request?.candidate == situation.me, situation.request?.isSwitchover == true,
+            guard isDue(situation), situation.failoverRequest?.candidate == situation.me, situation.failoverRequest?.isSwitchover == true,
                 let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
             else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
@@ -29,14 +29,14 @@ enum RaceOnRequest {
             "we-are-the-candidate",
             "The operator chose this member; lag and timelines were looked at when the old leader let go (HA-115)."
         ) { situation in
-            guard isDue(situation), situation.request?.candidate == situation.me else { return nil }
+            guard isDue(situation), situation.failoverRequest?.candidate == situation.me else { return nil }
             return .act(.acquireLeaderLock, because: .healthiest)
         },
         Rule(
             "yield-to-the-candidate",
             "The operator chose another member, and it is able (HA-116); if not, all others race (HA-117)."
         ) { situation in
-            guard isDue(situation), let candidate = situation.request?.candidate, isWithinGracePeriod(situation),
+            guard isDue(situation), let candidate = situation.failoverRequest?.candidate, isWithinGracePeriod(situation),
                 let peer = situation.facts.peers?.first(where: { $0.name == candidate }), canBePromoted(peer, situation)
             else { return nil }
             return .settled(.yieldingTo(candidate), again: .milliseconds(500))
@@ -46,10 +46,10 @@ enum RaceOnRequest {
             "A leader that was told to let go takes the key back only if no other member can (HA-118)."
         ) {
             situation in
-            guard isDue(situation), situation.request?.leader == situation.me, isWithinGracePeriod(situation) else { return nil }
-            guard let peers = situation.facts.peers else { return situation.otherMembers.isEmpty ? nil : .ask(.statusOfPeers) }
+            guard isDue(situation), situation.failoverRequest?.leader == situation.me, isWithinGracePeriod(situation) else { return nil }
+            guard let peers = situation.facts.peers else { return situation.otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
             let able = peers.first { peer in
-                peer.name != situation.request?.candidate && situation.cluster?.member(peer.name) != nil
+                peer.name != situation.failoverRequest?.candidate && situation.cluster?.member(peer.name) != nil
                     && situation.obstacle(for: peer) == nil
             }
             return able.map { .settled(.yieldingTo($0.name), again: .milliseconds(500)) }
@@ -58,7 +58,7 @@ enum RaceOnRequest {
 
     /// Whether the request is due. A scheduled switchover is ignored if the leader fails before the scheduled time.
     static func isDue(_ situation: Situation) -> Bool {
-        guard let request = situation.request else { return false }
+        guard let request = situation.failoverRequest else { return false }
         return request.scheduledAt.map { $0.time <= situation.observation.wallTime } ?? true
     }
 

@@ -15,7 +15,7 @@ enum RaceUnderFailsafe {
             "promised-to-this-name",
             "A member allows a primary of this name to continue, but this agent never asked: it might run on a clone."
         ) { situation in
-            guard situation.memory.hasHeldLease != true,
+            guard situation.ruleState.hasHeldLease != true,
                 situation.facts.peers?.contains(where: { $0.response?.failsafeLeader == situation.me }) == true
             else { return nil }
             return .settled(.otherAgentInFailsafe, again: .seconds(1))
@@ -30,13 +30,13 @@ enum RaceUnderFailsafe {
             let left = situation.observation.failsafe.steppedDownMembers ?? []
             let others = map.keys.filter { $0 != situation.me && !left.contains($0) }.sorted()
             if others.isEmpty { return nil }
-            guard let peers = situation.facts.peers else { return .ask(.statusOfPeers) }
+            guard let peers = situation.facts.peers else { return .fetch(.statusOfPeers) }
             let possiblePrimaries = others.filter { name in
                 peers.first { $0.name == name }?.response?.isInRecovery != true
             }
             if possiblePrimaries.isEmpty { return nil }
             let end = started + situation.settings.ttl
-            return .settled(.mayHavePromised(possiblePrimaries), again: min(end - situation.observation.now, .seconds(1)))
+            return .settled(.mayHaveFailsafePromise(possiblePrimaries), again: min(end - situation.observation.now, .seconds(1)))
         },
     ]
 }

@@ -6,7 +6,7 @@ import PatroniSupport
 /// The result of evaluating the rules for one observation.
 package enum Decision: Sendable, Hashable, Codable {
     /// A fact is missing. The agent obtains it and evaluates the rules again.
-    case ask(FactRequest)
+    case fetch(FactRequest)
     /// The agent performs the action, records the result and evaluates the rules again.
     case act(Action, because: Reason)
     /// This HA cycle is complete. If `again` is set, the next cycle starts after that delay at the latest.
@@ -16,7 +16,7 @@ package enum Decision: Sendable, Hashable, Codable {
     /// The agent must exit before it has joined the cluster, and leaves PostgreSQL untouched.
     case withdraw(Reason)
 
-    private enum CodingKeys: String, CodingKey { case ask, act, settled, halt, withdraw }
+    private enum CodingKeys: String, CodingKey { case fetch = "ask", act, settled, halt, withdraw }
     private enum ActCodingKeys: String, CodingKey { case _0, because }
     private enum SettledCodingKeys: String, CodingKey { case _0, again }
 
@@ -49,7 +49,7 @@ package enum Action: Sendable, Hashable, Codable {
     case releaseLeaderLock
     /// Remove the operator's request after it has been handled.
     case clearFailoverRequest
-    case claimInitialize
+    case createInitializeKey
     case writeInitialize(SystemIdentifier)
     /// Remove the `initialize` key after a failed bootstrap, so that other members can try.
     case cancelInitialize
@@ -58,7 +58,7 @@ package enum Action: Sendable, Hashable, Codable {
     /// Record in the history where the last timeline ended.
     case recordHistory
     /// Report this member's new role to the callbacks and the DCS.
-    case announce(MemberRole)
+    case announceRole(MemberRole)
     /// Set the role after a bootstrap. The callbacks see a regular start at the next observation (HA-054, HA-056).
     case assumeInitialRole(MemberRole)
     /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
@@ -78,8 +78,8 @@ package enum Action: Sendable, Hashable, Codable {
     case cancelJob
 
     private enum CodingKeys: String, CodingKey {
-        case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock = "releaseLeaderKey", clearFailoverRequest, claimInitialize, writeInitialize
-        case cancelInitialize, restoreConfiguration, recordHistory, announce, assumeInitialRole = "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
+        case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock = "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitialize
+        case cancelInitialize, restoreConfiguration, recordHistory, announceRole = "announce", assumeInitialRole = "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
         case takeOver, reclaimLeaderLock = "reclaimLeaderKey", repairRestoredKeys, begin, cancelJob
     }
 }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 /// How this member obtained its own timeline. PostgreSQL cannot distinguish two promotions with the same timeline ID.
-package enum OwnTimeline: Sendable, Hashable, Codable {
+package enum OwnTimelineState: Sendable, Hashable, Codable {
     /// A promotion has started, and the new timeline ID is not known yet.
     case pending
     case created(Timeline)

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// The agent passes this value from one HA cycle to the next. Only the code in this file modifies it.
-package struct RuleMemory: Sendable, Hashable, Codable {
+package struct RuleState: Sendable, Hashable, Codable {
     /// The role that this member last published.
     package var role: MemberRole = .uninitialized
     package var divergence: Divergence = .unchecked
@@ -19,7 +19,7 @@ package struct RuleMemory: Sendable, Hashable, Codable {
     /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
     /// The replayed LSN during a promotion, and when it last advanced.
-    package private(set) var replay: ReplayProgress?
+    package private(set) var replayProgress: ReplayProgress?
     /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
     package var raceBackoffUntil: Moment?
     /// The leader and timeline that this member last followed. If either changes, the local WAL might have diverged.
@@ -30,18 +30,18 @@ package struct RuleMemory: Sendable, Hashable, Codable {
     /// When the leader lock was first seen to be free.
     package var unlockedSince: Moment?
     /// The upstream that the replica was last configured with.
-    package var target: FollowTarget?
+    package var configuredUpstream: FollowTarget?
     /// When the upstream of the running replica was last changed.
-    package var retargetedAt: Moment?
+    package var upstreamChangedAt: Moment?
     /// When a rewind was last cancelled.
     package var rewindPostponedAt: Moment?
     /// When this member's WAL was last compared with the leader's history.
-    package var comparedAt: Moment?
+    package var divergenceCheckedAt: Moment?
     /// This server's LSN at least `loop_wait` ago. `positionSample` is the next value for it.
     package var earlierPosition: LSN?
     private var positionSample: PositionSample?
     /// The timeline that this member created. It is kept until its WAL is verified to be part of the leader's history.
-    package var ownTimeline: OwnTimeline?
+    package var ownTimeline: OwnTimelineState?
     /// The job that populated the data directory. It is kept until a server is started on that directory.
     package private(set) var unstartedClone: Job?
     /// When the last attempt to copy permanent logical slots ended.
@@ -60,8 +60,8 @@ package struct RuleMemory: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
-        case replay, raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed = "streamed", cloneFailure, unlockedSince, target, retargetedAt
-        case rewindPostponedAt, comparedAt, earlierPosition, positionSample, ownTimeline, unstartedClone = "unfinishedCopy", slotsCopiedAt
+        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed = "streamed", cloneFailure, unlockedSince, configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
+        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", earlierPosition, positionSample, ownTimeline, unstartedClone = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
     }
 
@@ -97,7 +97,7 @@ package struct RuleMemory: Sendable, Hashable, Codable {
     }
 }
 
-extension RuleMemory {
+extension RuleState {
     /// Updates the state from an observation. The update is idempotent.
     package mutating func update(with observation: Observation) {
         if case .cluster(let cluster) = observation.dcs {
@@ -147,12 +147,12 @@ extension RuleMemory {
 
     private mutating func recordReplay(_ observation: Observation) {
         guard observation.job?.job == .promote, observation.job?.isIrreversible == true else {
-            replay = nil
+            replayProgress = nil
             return
         }
         // An unresponsive server might still be replaying, but its LSN is unknown.
-        let position = observation.server.running?.standby?.replayed ?? replay?.position
-        if replay == nil || replay?.position != position { replay = ReplayProgress(position: position, since: observation.now) }
+        let position = observation.server.running?.standby?.replayed ?? replayProgress?.position
+        if replayProgress == nil || replayProgress?.position != position { replayProgress = ReplayProgress(position: position, since: observation.now) }
     }
 
     private mutating func samplePosition(_ position: LSN, _ observation: Observation) {
@@ -196,8 +196,8 @@ extension RuleMemory {
 
     private mutating func recordOwnTimeline(_ server: RunningServer) {
         switch ownTimeline {
-        case .pending where server.isPrimary: ownTimeline = server.timeline.map(OwnTimeline.created)
-        case .inheritedUnknown: ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimeline.inherited) : nil
+        case .pending where server.isPrimary: ownTimeline = server.timeline.map(OwnTimelineState.created)
+        case .inheritedUnknown: ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.inherited) : nil
         default: break
         }
     }
@@ -226,18 +226,18 @@ extension RuleMemory {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
         case .demote: bootstrap = .inactive
         case .start(.standby(let upstream)):
-            target = upstream
+            configuredUpstream = upstream
             // Clear the old role, because the rules would otherwise treat this server as a second primary.
             if role == .primary || role == .standbyLeader { role = .demoted }
         case .start(.standbyLeader):
-            target = .remote
+            configuredUpstream = .remote
             if role == .primary { role = .demoted }
         case .follow(let upstream, restart: _):
-            target = upstream
-            retargetedAt = now
-        case .start(.primary): target = nil
+            configuredUpstream = upstream
+            upstreamChangedAt = now
+        case .start(.primary): configuredUpstream = nil
         case .promote:
-            target = nil
+            configuredUpstream = nil
             ownTimeline = .pending
         case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots, .upgrade:
             break
@@ -288,7 +288,7 @@ extension RuleMemory {
             if case .divergence(let found) = outcome { divergence = found }
             if let failure { divergence = .unknown(failure) }
             if divergence == .none { ownTimeline = nil }
-            comparedAt = now
+            divergenceCheckedAt = now
         case .copySlots:
             slotsCopiedAt = now
             wasRunning = false

@@ -29,7 +29,7 @@ package struct Observation: Sendable, Hashable, Codable {
     /// The permanent logical slots that this replica still has to copy from the primary (HA-273).
     package var missingSlots: [String]
     /// The known reason why this replica has not received WAL from its upstream for some time.
-    package var streamObstacle: StreamObstacle?
+    package var streamingObstacle: StreamObstacle?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
     package var watchdogProblem: String?
     /// The agent has received a request to exit.
@@ -47,7 +47,7 @@ package struct Observation: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, directory, server, timelineOrigin = "ownBeginning", job
-        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamObstacle, watchdogProblem, isShuttingDown
+        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamingObstacle = "streamObstacle", watchdogProblem, isShuttingDown
         case failsafe, sealing, nameConflict, rollback, hasPromotionRequest, suspendedSince
     }
 
@@ -131,14 +131,14 @@ package struct CycleFacts: Sendable, Hashable {
     package var upstream: UpstreamState?
     /// The result of the final check of an unresponsive primary.
     package var liveness: Liveness?
-    package var renewal: LeaderLockOutcome?
-    package var acquisition: LeaderLockOutcome?
+    package var lockRenewal: LeaderLockOutcome?
+    package var lockAcquisition: LeaderLockOutcome?
     /// The other members' responses to the failsafe request.
-    package var failsafe: FailsafeResponses?
+    package var failsafeResponses: FailsafeResponses?
     /// The outcome of the attempt to create the `initialize` key.
     package var initializeClaim: WriteOutcome?
     /// The actions performed in this HA cycle, in order.
-    package var performed: [Action] = []
+    package var performedActions: [Action] = []
 
     package init() {}
 }

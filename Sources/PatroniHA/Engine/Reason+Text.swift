@@ -41,7 +41,7 @@ extension Reason {
         case .comparing(let source): "comparing timelines with \(source)"
         case .resumingReplay: "Resuming paused WAL replay for PostgreSQL 14+"
         case .waitingForSuccessor: "waiting for a new leader before coming back as a replica"
-        case .waitingForCheckpoint(let leader): "Waiting for checkpoint on \(leader) before rewind"
+        case .waitingForCheckpointBeforeRewind(let leader): "Waiting for checkpoint on \(leader) before rewind"
         case .divergenceUnknown(let why): "can not compare timelines with the leader yet: \(why)"
         case .copyingSlots(let names):
             "Copying logical slots [\(names.map { "'\($0)'" }.joined(separator: ", "))] from the primary"
@@ -93,7 +93,7 @@ extension Reason {
             "My (\(me)) wal position moved since last heart beat loop, \(left.wholeSeconds) seconds until leader race"
         case .notInFailsafeMap:
             "following a different leader because i am not the healthiest node: I am not listed in /failsafe"
-        case .mayHavePromised(let others):
+        case .mayHaveFailsafePromise(let others):
             "following a different leader because i am not the healthiest node: I may have let "
                 + others.map(\.text).joined(separator: " or ")
                 + " go on without the DCS before I was restarted, waiting until that ends"
@@ -149,8 +149,8 @@ extension Reason {
         case .leaderKeyGone: "the leader key is gone from the DCS, looking whether it may be taken again"
         case .notPromotingFailedUpdate: "not promoting because failed to update leader lock in DCS"
         case .continuingWhilePaused: "continue to run as primary after failing to update leader lock in DCS"
-        case .promotionLost: "lost leader before promote"
-        case .jobLost(let job): "lost leader lock during \(job.name)"
+        case .lockLostBeforePromotion: "lost leader before promote"
+        case .lockLostDuringJob(let job): "lost leader lock during \(job.name)"
         case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
         case .dcsUnreachableLeaseValid(let left, let failure):
             "DCS is not accessible, the leader lock is still good for \(left.wholeSeconds) s: \(failure)"
@@ -176,16 +176,16 @@ extension Reason {
         case .releasedAfterFailedStart: "removed leader key after trying and failing to start postgres"
         case .startFailed(let why): "failed to start postgres: \(why)"
         case .stoppedToFailOver: "stopped PostgreSQL to fail over after a crash"
-        case .stoppedStartTimeout: "stopped PostgreSQL because of startup timeout"
+        case .stoppedAfterStartTimeout: "stopped PostgreSQL because of startup timeout"
         case .promotionStalled:
             "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayStallTimeout.wholeSeconds) s, and another member can take over"
         case .inheritedPromotion:
             "restarting PostgreSQL: the agent before this one held the leader key, and may have told it to promote"
         case .suspendedTooLong:
             "restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another member cannot be ruled out"
-        case .stoppedStartLostLock: "stopped PostgreSQL while starting up because leader key was lost"
+        case .stoppedAfterLockLostDuringStart: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"
-        case .startTimeoutNoFailover:
+        case .startTimedOutWithoutFailoverCandidate:
             "primary start has timed out, but continuing to wait because failover is not possible"
         case .starting: "PostgreSQL is still starting up"
         case .notRunningWhilePaused: "postgres is not running"
@@ -207,7 +207,7 @@ extension Reason {
         case .bootstrapping: "trying to bootstrap a new cluster"
         case .bootstrappingStandbyLeader: "trying to bootstrap a new standby leader"
         case .lostInitializeRace: "failed to acquire initialize lock"
-        case .initializeUnknown(let failure): "the store did not say whether the initialize key is ours: \(failure)"
+        case .initializeKeyOutcomeUnknown(let failure): "the store did not say whether the initialize key is ours: \(failure)"
         case .waitingForLeaderToBootstrap: "waiting for leader to bootstrap"
         case .waitingForStandbyLeaderToBootstrap: "waiting for standby_leader to bootstrap"
         case .cloning(.leader(let name)): "trying to bootstrap from leader '\(name)'"
@@ -230,15 +230,15 @@ extension Reason {
         case .finishingBootstrap: "the new database runs, publishing it"
         case .foreignSystemIdentifier(let own, let cluster):
             "system ID mismatch, node \(me) belongs to a different cluster: \(cluster) != \(own)"
-        case .releasedForeignIdentifier: "released leader key voluntarily due to the system ID mismatch"
-        case .foreignWhilePaused(let own, let cluster):
+        case .releasedOnSystemIdentifierMismatch: "released leader key voluntarily due to the system ID mismatch"
+        case .systemIdentifierChangedWhilePaused(let own, let cluster):
             "system ID has changed while in paused mode: \(cluster) != \(own)"
         case .replicaWithoutCluster: "No initialize key in DCS and PostgreSQL is running as replica, aborting start"
         case .nameIsTaken: "Can't start; there is already a node named '\(me)' running"
         case .upgrading(let version): "bringing the cluster to PostgreSQL \(version)"
         case .hasOldDatabase: "the cluster has a new major version of PostgreSQL, and the data here are from before"
-        case .copyingUpgraded(let leader): "copying \(leader), which has the new major version of PostgreSQL"
-        case .writingInitialize: "writing the initialize key with the own system identifier"
+        case .cloningUpgradedLeader(let leader): "copying \(leader), which has the new major version of PostgreSQL"
+        case .writingInitializeKey: "writing the initialize key with the own system identifier"
         case .restoringConfiguration: "writing the dynamic configuration, the store has none"
         case .recordingHistory: "recording the timeline history"
         default: nil

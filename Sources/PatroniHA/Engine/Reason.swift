@@ -34,7 +34,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case waitingForLeaderToPromote(MemberName)
     case waitingForSuccessor
     case comparing(with: HistorySource)
-    case waitingForCheckpoint(MemberName)
+    case waitingForCheckpointBeforeRewind(MemberName)
     case divergenceUnknown(String)
     case reinitializingDiverged
     case reinitializingMissingWAL(String)
@@ -58,7 +58,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case notSynchronous
     case raceBackoff(left: Duration)
     case notInFailsafeMap
-    case mayHavePromised([MemberName])
+    case mayHaveFailsafePromise([MemberName])
     case boundByFailsafePromise(MemberName)
     case tooFewVotes(Int, quorum: Int)
 
@@ -89,8 +89,8 @@ package enum Reason: Sendable, Hashable, Codable {
     case notPromotingFailedUpdate
     case leaderKeyGone
     case continuingWhilePaused
-    case promotionLost
-    case jobLost(Job)
+    case lockLostBeforePromotion
+    case lockLostDuringJob(Job)
     case dcsUnreachable(DCSError)
     case dcsUnreachableLeaseValid(left: Duration, DCSError)
     case continuingInFailsafe
@@ -107,13 +107,13 @@ package enum Reason: Sendable, Hashable, Codable {
     case releasedAfterFailedStart
     case startFailed(String)
     case stoppedToFailOver
-    case stoppedStartTimeout
+    case stoppedAfterStartTimeout
     case promotionStalled
     case inheritedPromotion
     case suspendedTooLong
-    case stoppedStartLostLock
+    case stoppedAfterLockLostDuringStart
     case stillStarting(left: Duration)
-    case startTimeoutNoFailover
+    case startTimedOutWithoutFailoverCandidate
     case starting
     case notRunningWhilePaused
     case releasedNotRunning
@@ -128,7 +128,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case bootstrapping
     case bootstrappingStandbyLeader
     case lostInitializeRace
-    case initializeUnknown(DCSError)
+    case initializeKeyOutcomeUnknown(DCSError)
     case waitingForLeaderToBootstrap
     case waitingForStandbyLeaderToBootstrap
     case cloning(CloneSource)
@@ -146,15 +146,15 @@ package enum Reason: Sendable, Hashable, Codable {
 
     // Identity
     case foreignSystemIdentifier(own: SystemIdentifier, cluster: SystemIdentifier)
-    case releasedForeignIdentifier
-    case foreignWhilePaused(own: SystemIdentifier, cluster: SystemIdentifier)
+    case releasedOnSystemIdentifierMismatch
+    case systemIdentifierChangedWhilePaused(own: SystemIdentifier, cluster: SystemIdentifier)
     case replicaWithoutCluster
     case nameIsTaken
-    case writingInitialize
+    case writingInitializeKey
     case upgrading(to: Int)
     /// This member's data predates the last major upgrade.
     case hasOldDatabase
-    case copyingUpgraded(MemberName)
+    case cloningUpgradedLeader(MemberName)
     case restoringConfiguration
     case recordingHistory
 
@@ -192,26 +192,26 @@ package enum Reason: Sendable, Hashable, Codable {
         case standbyLeaderByAcquiring, standbyLeaderByHolding, noLongerStandbyLeader, promotedByAcquiring
         case promotedByHolding, acquiredAsPrimary, renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion, recheckingAfterCancel = "lookingAgain"
         case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForSuccessor
-        case comparing, waitingForCheckpoint, divergenceUnknown, reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
+        case comparing, waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown, reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
         case copyingSlots, notAllowedToLead, withoutWatchdog, releasedWithoutWatchdog, olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOff, healthiest, lostRace
-        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHavePromised, boundByFailsafePromise = "promisedToWait"
+        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise = "mayHavePromised", boundByFailsafePromise = "promisedToWait"
         case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachable = "leaderHeard", sealed, disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
         case enoughSeals, mostAdvancedSuccessor, alreadyLeaderInSyncKey = "leadsInSync", promotedBySeals, unreachable = "unheard", replaced, demotedWithoutLock = "demotedWithoutKey"
         case demotedByLosingRace, demotedByFailedUpdate, demotedNotHealthiest, demotedNotAllowed, demotedWithoutWatchdog
         case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone, continuingWhilePaused
-        case promotionLost, jobLost, dcsUnreachable = "storeSilent", dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
+        case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent", dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
         case releasedNotPrimary, startingPrimary, startingWithLock = "startingWithKey", startingAsSecondary, startingAsStandbyLeader
         case followingRemoteMember, startedReadOnly, releasedAfterFailedStart, startFailed, stoppedToFailOver
-        case stoppedStartTimeout, promotionStalled = "promotionStandsStill", inheritedPromotion, suspendedTooLong, stoppedStartLostLock = "stoppedStartLostKey"
-        case stillStarting, startTimeoutNoFailover, starting, notRunningWhilePaused, releasedNotRunning
+        case stoppedAfterStartTimeout = "stoppedStartTimeout", promotionStalled = "promotionStandsStill", inheritedPromotion, suspendedTooLong, stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
+        case stillStarting, startTimedOutWithoutFailoverCandidate = "startTimeoutNoFailover", starting, notRunningWhilePaused, releasedNotRunning
         case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsive, rewinding, rewindFailed, needsReinit = "needsCopy", rewindPostponed
-        case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeUnknown
+        case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeKeyOutcomeUnknown = "initializeUnknown"
         case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, emptyWhilePaused
         case releasedEmptyDirectory, releasedInaccessibleDirectory, releasedUnreadableDirectory, directoryVanished
         case directoryInaccessible, directoryUnreadable, initializedCluster, bootstrapFailed, finishingBootstrap
-        case foreignSystemIdentifier, releasedForeignIdentifier, foreignWhilePaused, replicaWithoutCluster, nameIsTaken
-        case writingInitialize, upgrading, hasOldDatabase, copyingUpgraded, restoringConfiguration, recordingHistory
+        case foreignSystemIdentifier, releasedOnSystemIdentifierMismatch = "releasedForeignIdentifier", systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutCluster, nameIsTaken
+        case writingInitializeKey = "writingInitialize", upgrading, hasOldDatabase, cloningUpgradedLeader = "copyingUpgraded", restoringConfiguration, recordingHistory
         case lockHeldByOtherAgent, releasedUnverifiedLock, otherAgentInFailsafe, waitingInEmptyDCS, reclaimingLock
         case repairingRestoredKeys, releasedRestoredLock, waitingAfterRestore, unconfirmedAfterRestore, awaitingSchedule
         case demotingOnRequest, requestLeaderMismatch = "requestNotForUs", requestTargetsSelf = "requestToOurselves", requestNeedsCandidate, requestStale
@@ -238,7 +238,7 @@ package enum Reason: Sendable, Hashable, Codable {
     private enum FailsafeNotAcceptedCodingKeys: String, CodingKey { case left, _1 }
     private enum StillStartingCodingKeys: String, CodingKey { case left }
     private enum ForeignSystemIdentifierCodingKeys: String, CodingKey { case own, cluster }
-    private enum ForeignWhilePausedCodingKeys: String, CodingKey { case own, cluster }
+    private enum SystemIdentifierChangedWhilePausedCodingKeys: String, CodingKey { case own, cluster }
     private enum UpgradingCodingKeys: String, CodingKey { case to }
     private enum WaitingInEmptyDCSCodingKeys: String, CodingKey { case left }
     private enum WaitingAfterRestoreCodingKeys: String, CodingKey { case _0, left }
@@ -254,7 +254,7 @@ extension Reason {
             true
         case .demotedWithoutLock, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
             .demotedNotAllowed, .demotedDCSUnreachable, .demotedWithoutWatchdog, .withoutWatchdog,
-            .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
+            .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .lockLostBeforePromotion, .lockLostDuringJob:
             true
         case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
             .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore, .otherAgentInFailsafe,
@@ -264,12 +264,12 @@ extension Reason {
         case .leaderUnreachable, .leaderReachable, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .unreachable, .replaced,
             .mostAdvancedSuccessor:
             true
-        case .stoppedToFailOver, .stoppedStartTimeout, .promotionStalled, .stoppedStartLostLock,
+        case .stoppedToFailOver, .stoppedAfterStartTimeout, .promotionStalled, .stoppedAfterLockLostDuringStart,
             .stoppedUnresponsive, .inheritedPromotion, .suspendedTooLong,
             .serverUnresponsive, .releasedAfterFailedStart:
             true
         case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,
-            .releasedInaccessibleDirectory, .releasedUnreadableDirectory, .releasedForeignIdentifier:
+            .releasedInaccessibleDirectory, .releasedUnreadableDirectory, .releasedOnSystemIdentifierMismatch:
             true
         default: false
         }

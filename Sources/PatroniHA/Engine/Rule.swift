@@ -3,12 +3,12 @@
 /// The input of the rules: the observation, the facts gathered in this HA cycle, and the state from earlier cycles.
 package struct Situation: Sendable {
     package let observation: Observation
-    package let memory: RuleMemory
+    package let ruleState: RuleState
     package let facts: CycleFacts
 
-    package init(_ observation: Observation, _ memory: RuleMemory, _ facts: CycleFacts = CycleFacts()) {
+    package init(_ observation: Observation, _ ruleState: RuleState, _ facts: CycleFacts = CycleFacts()) {
         self.observation = observation
-        self.memory = memory
+        self.ruleState = ruleState
         self.facts = facts
     }
 }
@@ -50,7 +50,7 @@ package struct RuleTable: Sendable {
 }
 
 /// A decision, and the rule it came from.
-package struct Verdict: Sendable, Hashable, Codable {
+package struct RuleVerdict: Sendable, Hashable, Codable {
     package let decision: Decision
     /// The full name of the rule, in the form `table/rule`.
     package let rule: String
@@ -66,11 +66,11 @@ extension RuleTable {
             name, explanation, when: applies, zip(rules, fullNames).compactMap { names.contains($1) ? nil : $0 })
     }
 
-    package func verdict(_ situation: Situation) -> Verdict? {
+    package func verdict(_ situation: Situation) -> RuleVerdict? {
         guard applies(situation) else { return nil }
         for index in rules.indices {
             if let decision = rules[index].decide(situation) {
-                return Verdict(decision: decision, rule: fullNames[index])
+                return RuleVerdict(decision: decision, rule: fullNames[index])
             }
         }
         return nil

@@ -8,7 +8,7 @@ extension Situation {
     package var settings: ClusterSettings { observation.settings }
     package var isPaused: Bool { observation.settings.isPaused }
     package var server: ServerStatus { observation.server }
-    package var running: RunningServer? { observation.server.running }
+    package var runningServer: RunningServer? { observation.server.running }
     package var isPrimary: Bool { observation.server.isPrimary }
     package var isEligibleForPromotion: Bool { observation.tags.isEligibleForPromotion }
     /// In maintenance mode no watchdog is required.
@@ -20,17 +20,17 @@ extension Situation {
     package var leader: MemberName? { cluster?.leaderName }
     package var isUnlocked: Bool { cluster?.isUnlocked ?? false }
     package var holdsLeaderLock: Bool { leader == me }
-    package var request: FailoverRequest? { cluster?.failover }
+    package var failoverRequest: FailoverRequest? { cluster?.failover }
 
-    package var control: ControlData? { if case .initialized(let control) = observation.directory { control } else { nil } }
-    package var systemIdentifier: SystemIdentifier? { control?.systemIdentifier }
-    package var timeline: Timeline? { running?.timeline ?? control?.timeline }
-    package var position: LSN { running?.position ?? .zero }
+    package var controlData: ControlData? { if case .initialized(let control) = observation.directory { control } else { nil } }
+    package var systemIdentifier: SystemIdentifier? { controlData?.systemIdentifier }
+    package var timeline: Timeline? { runningServer?.timeline ?? controlData?.timeline }
+    package var position: LSN { runningServer?.position ?? .zero }
 
     /// Whether this member's timeline has the recorded ID but was created by another promotion.
     package var hasConflictingTimeline: Bool {
         timeline != nil
-            && memory.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?.timeline.next == timeline
+            && ruleState.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?.timeline.next == timeline
     }
 
     /// Whether PostgreSQL accepts writes or could do so at any time, because it is a running, starting or unresponsive
@@ -38,7 +38,7 @@ extension Situation {
     package var mayBeWritable: Bool {
         switch server {
         case .running(let running): running.isPrimary
-        case .starting, .unresponsive: memory.role == .primary
+        case .starting, .unresponsive: ruleState.role == .primary
         case .stopped: false
         }
     }
@@ -47,8 +47,8 @@ extension Situation {
     /// unresponsive server becomes a primary only if no other member can have been promoted. Its files do not prove
     /// that, because a copy of a primary looks the same.
     package var restartsAsPrimary: Bool {
-        if let running { return running.isPrimary }
-        guard memory.role == .primary else { return false }
+        if let runningServer { return runningServer.isPrimary }
+        guard ruleState.role == .primary else { return false }
         if remainingLease > .zero { return true }
         guard isPaused, (leader ?? observation.lastClusterWithLeader?.leader?.name) == me else { return false }
         return !isOutsideSync && !isBehindHistory
@@ -64,12 +64,12 @@ extension Situation {
 
     /// Whether the leader lock has been free for less than `span`.
     func isUnlocked(forLessThan span: Duration) -> Bool {
-        memory.unlockedSince == nil || isWithin(span, of: memory.unlockedSince)
+        ruleState.unlockedSince == nil || isWithin(span, of: ruleState.unlockedSince)
     }
 
     /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
     package var isBehindHistory: Bool {
-        guard !wasLastLeader, let recorded = cluster?.timeline, let own = control?.newestTimeline else { return false }
+        guard !wasLastLeader, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else { return false }
         return own < recorded
     }
 
@@ -77,23 +77,23 @@ extension Situation {
     package var willBeWritable: Bool {
         switch job {
         case .promote, .start(.primary), .upgrade: true
-        case .restart: memory.role == .primary
+        case .restart: ruleState.role == .primary
         default: false
         }
     }
 
     /// Whether a promotion is running and PostgreSQL is still a replica. Maintenance mode protects only an existing
     /// primary. This server might replay WAL for minutes and then accept writes after another leader has been chosen.
-    var hasUnfinishedPromotion: Bool { job == .promote && running?.isPrimary == false }
+    var hasUnfinishedPromotion: Bool { job == .promote && runningServer?.isPrimary == false }
 
     /// Whether this cluster replicates from another cluster and has no primary of its own (HA-221).
     package var isStandbyCluster: Bool { settings.isStandbyCluster }
     /// Whether this member is running as the leader of a standby cluster.
-    package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderLock && running?.standby != nil }
+    package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderLock && runningServer?.standby != nil }
     /// The desired upstream of this member, whether it is running or about to start (HA-134, HA-135).
     package var followTarget: FollowTarget { Following.target(self) }
 
-    package func hasPerformed(_ action: Action) -> Bool { facts.performed.contains(action) }
+    package func hasPerformed(_ action: Action) -> Bool { facts.performedActions.contains(action) }
 
     /// The remaining validity of this member's lease, or zero if it has expired.
     package var remainingLease: Duration {
@@ -131,7 +131,7 @@ extension Situation {
     }
 
     /// Returns the remaining delay before a failed attempt is retried, or nil if the retry is due.
-    func backoff(_ failure: RuleMemory.Failure) -> Duration? {
+    func remainingBackoff(_ failure: RuleState.Failure) -> Duration? {
         let due = failure.at + settings.loopWait
         return due > observation.now ? due - observation.now : nil
     }
@@ -144,7 +144,7 @@ extension Situation {
     /// Returns `decision` only if another member could be promoted. If the members have not been queried yet, requests
     /// that first.
     func whenFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
-        guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .ask(.statusOfPeers) }
+        guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
         return peers.contains { canBeSuccessor($0.name) && obstacle(for: $0) == nil } ? decision() : nil
     }
 

@@ -36,7 +36,7 @@ package enum Rules {
     ]
 
     /// Returns the verdict of the first matching rule among the tables that apply.
-    package static func verdict(_ situation: Situation, _ tables: [RuleTable] = tables) -> Verdict? {
+    package static func verdict(_ situation: Situation, _ tables: [RuleTable] = tables) -> RuleVerdict? {
         for index in tables.indices {
             if let verdict = tables[index].verdict(situation) { return verdict }
         }
@@ -66,35 +66,35 @@ package enum StepResult: Sendable, Hashable, Codable {
 }
 
 /// The state of one HA cycle. It is a value type, so a copy produces the same decisions.
-package struct Cycle: Sendable, Hashable {
+package struct DecisionCycle: Sendable, Hashable {
     package private(set) var observation: Observation
-    package private(set) var memory: RuleMemory
+    package private(set) var ruleState: RuleState
     package private(set) var facts = CycleFacts()
-    private var steps = 0
+    private var stepCount = 0
 
     /// More steps than any HA cycle needs. Exceeding this means that a rule does not recognize the effect of its own
     /// action.
     package static let maximumSteps = 40
 
-    package init(_ observation: Observation, _ memory: RuleMemory) {
+    package init(_ observation: Observation, _ ruleState: RuleState) {
         self.observation = observation
         self.observation.dcs = observation.failsafe.applied(
             to: observation.dcs, me: observation.me, at: observation.now)
-        self.memory = memory
-        self.memory.update(with: self.observation)
+        self.ruleState = ruleState
+        self.ruleState.update(with: self.observation)
     }
 
     /// Returns the next decision.
-    package mutating func next() -> Verdict { next(Rules.tables) }
+    package mutating func next() -> RuleVerdict { next(Rules.tables) }
 
     /// Returns the next decision using other tables, for tests and simulations that remove rules.
-    package mutating func next(_ tables: [RuleTable]) -> Verdict {
-        steps += 1
-        if steps > Self.maximumSteps { return Verdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps") }
+    package mutating func next(_ tables: [RuleTable]) -> RuleVerdict {
+        stepCount += 1
+        if stepCount > Self.maximumSteps { return RuleVerdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps") }
         let verdict =
-            Rules.verdict(Situation(observation, memory, facts), tables)
-            ?? Verdict(decision: .settled(.followingNobody), rule: "turn/nothing-applies")
-        if verdict.decision == .settled(.initializedCluster, again: .zero) { memory.endBootstrap() }
+            Rules.verdict(Situation(observation, ruleState, facts), tables)
+            ?? RuleVerdict(decision: .settled(.followingNobody), rule: "turn/nothing-applies")
+        if verdict.decision == .settled(.initializedCluster, again: .zero) { ruleState.endBootstrap() }
         return verdict
     }
 
@@ -106,47 +106,47 @@ package struct Cycle: Sendable, Hashable {
         case .membersReachingLeader(let names): facts.membersReachingLeader = names
         case .upstream(let state): facts.upstream = state
         case .liveness(let liveness): facts.liveness = liveness
-        case .failsafe(let answers, let lease):
-            facts.failsafe = answers
+        case .failsafe(let responses, let lease):
+            facts.failsafeResponses = responses
             observation.lease = lease
         case .leaderLock(let action, let outcome, let lease):
-            facts.performed.append(action)
+            facts.performedActions.append(action)
             observation.lease = lease
-            if action == .renewLeaderLock { facts.renewal = outcome } else { facts.acquisition = outcome }
+            if action == .renewLeaderLock { facts.lockRenewal = outcome } else { facts.lockAcquisition = outcome }
         case .written(let action, let outcome):
-            facts.performed.append(action)
-            if action == .claimInitialize { facts.initializeClaim = outcome }
+            facts.performedActions.append(action)
+            if action == .createInitializeKey { facts.initializeClaim = outcome }
             // The lease ends as soon as a release is attempted, regardless of the outcome.
             if action == .releaseLeaderLock { observation.lease = .none }
         case .done(let action):
-            facts.performed.append(action)
+            facts.performedActions.append(action)
             switch action {
-            case .announce(let role), .assumeInitialRole(let role): memory.recordRole(role)
+            case .announceRole(let role), .assumeInitialRole(let role): ruleState.recordRole(role)
             default: break
             }
             if case .begin(let job) = action {
-                memory.recordJobStart(job, at: observation.now)
+                ruleState.recordJobStart(job, at: observation.now)
                 observation.job = RunningJob(job: job, since: observation.now)
             }
             // Flight records from older versions do not contain the outcome.
             if action == .cancelJob { recordJobEnd(.cancelled) }
         case .ended(let action, let outcome):
-            facts.performed.append(action)
+            facts.performedActions.append(action)
             recordJobEnd(outcome)
         }
     }
 
     private mutating func recordJobEnd(_ outcome: JobOutcome) {
         guard let job = observation.job?.job else { return }
-        memory.recordJobEnd(job, outcome, at: observation.now, settings: observation.settings)
+        ruleState.recordJobEnd(job, outcome, at: observation.now, settings: observation.settings)
         observation.job = nil
     }
 }
 
 /// Returns the first decision of a new HA cycle for an observation.
-package func decide(_ observation: Observation, _ memory: inout RuleMemory) -> Decision {
-    var cycle = Cycle(observation, memory)
+package func decide(_ observation: Observation, _ memory: inout RuleState) -> Decision {
+    var cycle = DecisionCycle(observation, memory)
     let verdict = cycle.next()
-    memory = cycle.memory
+    memory = cycle.ruleState
     return verdict.decision
 }

@@ -83,7 +83,7 @@ package struct RollbackDetector: Sendable, Hashable {
     package mutating func observe(_ view: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
         recordWrite(view.sync)
         recordWrite(view.successors)
-        recordClaim(view.newestTimeline)
+        recordClaimedTimeline(view.newestTimeline)
         recordedTimeline = view.timeline
         configurationVersion = view.configuration?.version
         systemIdentifier = view.initialize.identifier
@@ -113,7 +113,7 @@ package struct RollbackDetector: Sendable, Hashable {
         if successorsVersion.precedes(successors.version) { successorsVersion = successors.version }
     }
 
-    package mutating func recordClaim(_ timeline: Timeline) {
+    package mutating func recordClaimedTimeline(_ timeline: Timeline) {
         newestTimeline = max(newestTimeline ?? timeline, timeline)
     }
 

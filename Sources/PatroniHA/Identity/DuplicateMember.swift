@@ -21,8 +21,8 @@ enum DuplicateMember {
             },
             Rule("start-read-only", "After a reboot the lock expires, and a running replica can win the election.") {
                 situation in
-                guard situation.server == .stopped, situation.control != nil, !situation.isPaused,
-                    situation.memory.startFailure.flatMap(situation.backoff) == nil
+                guard situation.server == .stopped, situation.controlData != nil, !situation.isPaused,
+                    situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil
                 else { return nil }
                 return .act(.begin(.start(.standby(.nobody))), because: .lockHeldByOtherAgent)
             },

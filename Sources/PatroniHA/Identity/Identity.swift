@@ -5,7 +5,7 @@ import PatroniClusterModel
 enum SystemIdentifierCheck {
     static let table = RuleTable(
         "identity", "There is a database, and the cluster has an identity or none.",
-        when: { $0.systemIdentifier != nil && $0.memory.bootstrap == .inactive },
+        when: { $0.systemIdentifier != nil && $0.ruleState.bootstrap == .inactive },
         [
             Rule(
                 "foreign-paused-leader",
@@ -13,12 +13,12 @@ enum SystemIdentifierCheck {
             ) { situation in
                 guard mismatch(situation) != nil, situation.isPaused, situation.holdsLeaderLock else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.releasedForeignIdentifier)
-                    : .act(.releaseLeaderLock, because: .releasedForeignIdentifier)
+                    ? .settled(.releasedOnSystemIdentifierMismatch)
+                    : .act(.releaseLeaderLock, because: .releasedOnSystemIdentifierMismatch)
             },
             Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { situation in
                 guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else { return nil }
-                return .settled(.foreignWhilePaused(own: own, cluster: cluster))
+                return .settled(.systemIdentifierChangedWhilePaused(own: own, cluster: cluster))
             },
             Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") { situation in
                 guard let (own, cluster) = mismatch(situation), !situation.isPaused else { return nil }
@@ -28,9 +28,9 @@ enum SystemIdentifierCheck {
                 "replica-without-cluster",
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
             ) { situation in
-                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, situation.running?.standby != nil,
+                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, situation.runningServer?.standby != nil,
                     // A replica that this agent started itself might have been a primary before.
-                    situation.memory.target == nil,
+                    situation.ruleState.configuredUpstream == nil,
                     situation.cluster?.lastKnownLeader(situation.observation.lastClusterWithLeader) == nil
                 else { return nil }
                 return .withdraw(.replicaWithoutCluster)
@@ -39,12 +39,12 @@ enum SystemIdentifierCheck {
                 guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, let own = situation.systemIdentifier,
                     !situation.hasPerformed(.writeInitialize(own))
                 else { return nil }
-                return .act(.writeInitialize(own), because: .writingInitialize)
+                return .act(.writeInitialize(own), because: .writingInitializeKey)
             },
         ])
 
     private static func mismatch(_ situation: Situation) -> (own: SystemIdentifier, cluster: SystemIdentifier)? {
-        guard let own = situation.systemIdentifier, let cluster = situation.cluster?.identifier, own != cluster else {
+        guard let own = situation.systemIdentifier, let cluster = situation.cluster?.systemIdentifier, own != cluster else {
             return nil
         }
         return (own, cluster)

@@ -13,14 +13,14 @@ enum RestoredDCS {
                 "reclaim",
                 "No other member is promoted while this leader's lease is valid, so the restored lock is out of date."
             ) { situation in
-                guard !situation.holdsLeaderLock, situation.facts.acquisition == nil, situation.remainingLease > .zero || situation.isPrimary,
+                guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil, situation.remainingLease > .zero || situation.isPrimary,
                     situation.observation.rollback?.allowsReclaim(from: situation.leader, at: situation.observation.now) == true
                 else { return nil }
                 return .act(.reclaimLeaderLock, because: .reclaimingLock)
             },
             Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { situation in
-                let leads = situation.facts.renewal == .held && situation.memory.isLockUnverified != true
-                guard leads || situation.facts.acquisition == .held, !situation.hasPerformed(.repairRestoredKeys) else { return nil }
+                let leads = situation.facts.lockRenewal == .held && situation.ruleState.isLockUnverified != true
+                guard leads || situation.facts.lockAcquisition == .held, !situation.hasPerformed(.repairRestoredKeys) else { return nil }
                 return .act(.repairRestoredKeys, because: .repairingRestoredKeys)
             },
             Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") { situation in
@@ -36,8 +36,8 @@ enum RestoredDCS {
             "empty-dcs",
             "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
         ) { situation in
-            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil, situation.memory.ownTimeline == nil,
-                !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation), let since = situation.memory.unlockedSince,
+            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil, situation.ruleState.ownTimeline == nil,
+                !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation), let since = situation.ruleState.unlockedSince,
                 situation.isWithin(situation.settings.ttl, of: since)
             else { return nil }
             return .settled(
@@ -47,7 +47,7 @@ enum RestoredDCS {
             "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
         ) {
             now, _ in
-            now.facts.peers == nil && !now.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
+            now.facts.peers == nil && !now.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
         afterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.") {
             now, rollback in
@@ -94,11 +94,11 @@ enum RestoredDCS {
     }
 
     private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        guard let answer = peer.response, let position = answer.position else { return false }
-        if !answer.isInRecovery { return true }
+        guard let response = peer.response, let position = response.position else { return false }
+        if !response.isInRecovery { return true }
         // The replicas of a standby cluster keep receiving WAL, so their LSNs cannot be compared exactly.
         if situation.isStandbyCluster { return false }
-        if let theirs = answer.timeline, let own = situation.timeline, theirs != own { return theirs > own }
+        if let theirs = response.timeline, let own = situation.timeline, theirs != own { return theirs > own }
         return position > situation.position
     }
 

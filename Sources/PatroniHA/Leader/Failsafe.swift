@@ -31,31 +31,31 @@ enum Failsafe {
         [
             Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
                 situation in
-                guard let answers = situation.facts.failsafe, answers.areUnanimous, situation.remainingLease > situation.safetyMargin else {
+                guard let responses = situation.facts.failsafeResponses, responses.areUnanimous, situation.remainingLease > situation.safetyMargin else {
                     return nil
                 }
                 return .settled(.continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.safetyMargin))
             },
             Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
-                guard situation.facts.failsafe == nil, let circle = situation.observation.failsafe.peers,
+                guard situation.facts.failsafeResponses == nil, let circle = situation.observation.failsafe.peers,
                     situation.remainingLease > situation.safetyMargin
                 else { return nil }
-                return .ask(.failsafe(circle, by: situation.observation.now + timeout(situation)))
+                return .fetch(.failsafe(circle, by: situation.observation.now + timeout(situation)))
             },
             Rule(
                 "not-yet",
                 "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
             ) { situation in
-                guard let answers = situation.facts.failsafe, situation.remainingLease > situation.safetyMargin else { return nil }
+                guard let responses = situation.facts.failsafeResponses, situation.remainingLease > situation.safetyMargin else { return nil }
                 return .settled(
-                    .failsafeNotAccepted(left: situation.remainingLease, answers.objections),
+                    .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
                     again: min(.milliseconds(500), situation.remainingLease - situation.safetyMargin))
             },
         ])
 
     private static func applies(_ situation: Situation) -> Bool {
         guard situation.settings.isFailsafeModeEnabled, !situation.isPaused, situation.observation.failsafe.peers != nil,
-            situation.memory.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable, situation.job?.isDemotion != true
+            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable, situation.job?.isDemotion != true
         else { return false }
         return isLockStateUnknown(situation)
     }
@@ -64,8 +64,8 @@ enum Failsafe {
     /// request (HA-220).
     private static func isLockStateUnknown(_ situation: Situation) -> Bool {
         if situation.cluster == nil { return true }
-        if case .unknown? = situation.facts.renewal { return true }
-        if case .unknown? = situation.facts.acquisition { return true }
+        if case .unknown? = situation.facts.lockRenewal { return true }
+        if case .unknown? = situation.facts.lockAcquisition { return true }
         return false
     }
 

@@ -29,7 +29,7 @@ package struct Handover: Sendable, Hashable {
     package var settings: ClusterSettings
     package var checkpoint: ShutdownCheckpoint
     /// When `pg_control` first showed "shut down".
-    package var since: Moment
+    package var shutDownSince: Moment
 
     package enum Outcome: Sendable, Hashable {
         /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
@@ -56,15 +56,15 @@ package struct Handover: Sendable, Hashable {
         if names.isEmpty { return .noCandidates }
         let able = peers.first { names.contains($0.name) && hasAllWAL($0) }
         if let able { return .release(to: able.name, position: checkpoint.lastPosition) }
-        return .retry(after: now - since < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
+        return .retry(after: now - shutDownSince < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 
     /// Whether the candidate is past the start of the checkpoint. At exactly that LSN it lacks the checkpoint record,
     /// and the old primary would need a rewind afterwards. Patroni accepts that case.
     private func hasAllWAL(_ peer: PeerStatus) -> Bool {
-        guard let answer = peer.response, answer.isInRecovery, let position = answer.position else { return false }
+        guard let response = peer.response, response.isInRecovery, let position = response.position else { return false }
         let candidacy = Candidacy(cluster, settings)
-        return candidacy.permanentObstacle(for: peer) == nil && candidacy.obstacle(on: answer.timeline) == nil
+        return candidacy.permanentObstacle(for: peer) == nil && candidacy.obstacle(on: response.timeline) == nil
             && position > checkpoint.location
     }
 }

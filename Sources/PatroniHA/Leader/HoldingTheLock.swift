@@ -6,7 +6,7 @@ import PatroniSupport
 enum HoldingTheLock {
     static let table = RuleTable(
         "holding-the-lock", "We hold the key, and PostgreSQL answers.",
-        when: { !$0.isStandbyCluster && $0.holdsLeaderLock && $0.running != nil && $0.facts.renewal == .held },
+        when: { !$0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held },
         [
             Rule(
                 "primary-without-watchdog",
@@ -29,7 +29,7 @@ enum HoldingTheLock {
                 "paused-standby",
                 "In maintenance mode a standby is not promoted; the key must not promise a primary (HA-124)."
             ) { situation in
-                guard situation.isPaused, situation.request?.candidate != situation.me else { return nil }
+                guard situation.isPaused, situation.failoverRequest?.candidate != situation.me else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .settled(.releasedNotPrimary) : .act(.releaseLeaderLock, because: .releasedNotPrimary)
             },
@@ -47,14 +47,14 @@ enum HoldingTheLock {
                     : .act(.releaseLeaderLock, because: .releasedWithoutWatchdog(why))
             },
             Rule("backing-off", "Our promotion was just called off: another member shall try (HA-128).") { situation in
-                guard let until = situation.memory.raceBackoffUntil, situation.observation.now < until else { return nil }
+                guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .settled(.backingOff) : .act(.releaseLeaderLock, because: .backingOff)
             },
             Rule(
                 "promised", "We have let another primary go on without the store: until that ends, two would write."
             ) { situation in
-                guard let promised = situation.promisedTo, let until = situation.observation.failsafe.promise?.until else {
+                guard let promised = situation.promisedLeader, let until = situation.observation.failsafe.promise?.until else {
                     return nil
                 }
                 return .settled(.boundByFailsafePromise(promised), again: min(.seconds(1), until - situation.observation.now))
@@ -63,7 +63,7 @@ enum HoldingTheLock {
                 "older-timeline", "Another member led a newer timeline: promoting this one would fork history (HA-097)."
             ) {
                 situation in
-                guard situation.request?.candidate != situation.me, let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil else {
+                guard situation.failoverRequest?.candidate != situation.me, let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil else {
                     return nil
                 }
                 let reason = Reason.olderTimeline(own: own, recorded: recorded)

@@ -10,20 +10,20 @@ enum LeaderLockRenewal {
             Rule("just-let-go", "What we have just given away may still look like ours in an old picture of the store.")
             {
                 situation in
-                guard situation.facts.renewal == nil, situation.memory.role == .demoted, situation.remainingLease == .zero, situation.job == nil,
+                guard situation.facts.lockRenewal == nil, situation.ruleState.role == .demoted, situation.remainingLease == .zero, situation.job == nil,
                     situation.server == .stopped,
-                    situation.isWithin(.seconds(2), of: situation.memory.stoppedSince)
+                    situation.isWithin(.seconds(2), of: situation.ruleState.stoppedSince)
                 else { return nil }
                 return .settled(.waitingForSuccessor, again: .milliseconds(200))
             },
             Rule("renew", "Whatever else happens this turn, it happens under a fresh lease.") { situation in
-                situation.facts.renewal == nil ? .act(.renewLeaderLock, because: .leading) : nil
+                situation.facts.lockRenewal == nil ? .act(.renewLeaderLock, because: .leading) : nil
             },
             Rule(
                 "silent-but-valid", "A lost answer is not a lost key; until the lease ends no other member can have it."
             ) {
                 situation in
-                guard case .unknown(let failure)? = situation.facts.renewal, situation.remainingLease > situation.safetyMargin else {
+                guard case .unknown(let failure)? = situation.facts.lockRenewal, situation.remainingLease > situation.safetyMargin else {
                     return nil
                 }
                 return .settled(.dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .milliseconds(500))
@@ -33,7 +33,7 @@ enum LeaderLockRenewal {
                 "The key was lost before PostgreSQL was told to promote: nothing has happened yet (HA-162)."
             ) { situation in
                 guard hasRenewalFailed(situation), situation.job == .promote, situation.observation.job?.isIrreversible == false else { return nil }
-                return .act(.cancelJob, because: .promotionLost)
+                return .act(.cancelJob, because: .lockLostBeforePromotion)
             },
             Rule("paused", "In maintenance mode a primary is never stopped (HA-348).") { situation in
                 guard hasRenewalFailed(situation), situation.isPaused, situation.mayBeWritable else { return nil }
@@ -43,18 +43,18 @@ enum LeaderLockRenewal {
                 guard hasRenewalFailed(situation), let job = situation.job, !job.isDemotion, situation.mayBeWritable || situation.willBeWritable else {
                     return nil
                 }
-                return .act(.cancelJob, because: .jobLost(job))
+                return .act(.cancelJob, because: .lockLostDuringJob(job))
             },
             Rule("lost-while-starting", "A primary that is still starting must not come up without the key (HA-149).") {
                 situation in
                 guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting, situation.mayBeWritable else { return nil }
-                return .act(.begin(.demote(demotion(situation))), because: .stoppedStartLostLock)
+                return .act(.begin(.demote(demotion(situation))), because: .stoppedAfterLockLostDuringStart)
             },
             Rule(
                 "gone",
                 "No member holds it: whether it may be ours again is for the race to say, which looks whether another member has led since."
             ) { situation in
-                guard case .lostTo(nil)? = situation.facts.renewal, situation.job == nil, situation.isPrimary else { return nil }
+                guard case .lostTo(nil)? = situation.facts.lockRenewal, situation.job == nil, situation.isPrimary else { return nil }
                 return .settled(.leaderKeyGone, again: .milliseconds(50))
             },
             Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
@@ -72,14 +72,14 @@ enum LeaderLockRenewal {
         ])
 
     private static func hasRenewalFailed(_ situation: Situation) -> Bool {
-        switch situation.facts.renewal {
+        switch situation.facts.lockRenewal {
         case .lostTo, .unknown: true
         case .held, nil: false
         }
     }
 
     private static func demotion(_ situation: Situation) -> Demotion {
-        if case .unknown? = situation.facts.renewal { .offline } else { .immediateWithoutLock }
+        if case .unknown? = situation.facts.lockRenewal { .offline } else { .immediateWithoutLock }
     }
 
     /// Whether a demotion is releasing the leader lock. A renewal must not take the lock back in that case.

@@ -5,7 +5,7 @@ import PatroniClusterModel
 enum LeaderRepairs {
     static let table = RuleTable(
         "leader-repairs", "We hold the key, and PostgreSQL runs as what the leader ought to be.",
-        when: { $0.holdsLeaderLock && ($0.isPrimary || $0.isStandbyLeader) && $0.facts.renewal == .held },
+        when: { $0.holdsLeaderLock && ($0.isPrimary || $0.isStandbyLeader) && $0.facts.lockRenewal == .held },
         [
             Rule(
                 "initialize",
@@ -15,7 +15,7 @@ enum LeaderRepairs {
                     !situation.hasPerformed(.writeInitialize(own)),
                     !situation.isPaused || situation.cluster?.initialize.identifier == nil
                 else { return nil }
-                return .act(.writeInitialize(own), because: .writingInitialize)
+                return .act(.writeInitialize(own), because: .writingInitializeKey)
             },
             Rule("configuration", "Without it every member would fall back to its own defaults (HA-023, CFG-287).") {
                 situation in
@@ -23,7 +23,7 @@ enum LeaderRepairs {
                 return .act(.restoreConfiguration, because: .restoringConfiguration)
             },
             Rule("history", "Members that come back compare themselves with it (HA-328).") { situation in
-                guard situation.isPrimary, let timeline = situation.running?.timeline, needsHistory(situation, timeline),
+                guard situation.isPrimary, let timeline = situation.runningServer?.timeline, needsHistory(situation, timeline),
                     !situation.hasPerformed(.recordHistory)
                 else {
                     return nil

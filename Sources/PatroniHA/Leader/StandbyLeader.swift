@@ -6,7 +6,7 @@ import PatroniClusterModel
 enum StandbyLeader {
     static let table = RuleTable(
         "standby-leader", "We hold the key of a standby cluster, and PostgreSQL answers.",
-        when: { $0.isStandbyCluster && $0.holdsLeaderLock && $0.running != nil && $0.facts.renewal == .held },
+        when: { $0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held },
         [
             Rule("paused-primary", "In maintenance mode a primary stays one, whatever the cluster has become (HA-171).")
             {
@@ -21,11 +21,11 @@ enum StandbyLeader {
                     ? .act(.begin(.demote(.toStandbyCluster)), because: .cannotBePrimary(holdsKey: true)) : nil
             },
             Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") { situation in
-                guard situation.memory.role != .standbyLeader else { return nil }
-                return .act(.announce(.standbyLeader), because: .standbyLeaderByHolding)
+                guard situation.ruleState.role != .standbyLeader else { return nil }
+                return .act(.announceRole(.standbyLeader), because: .standbyLeaderByHolding)
             },
             Rule("ask-whom", "Do the recovery settings in force name the remote (HA-254)?") { situation in
-                situation.facts.upstream == nil ? .ask(.upstream(Following.target(situation))) : nil
+                situation.facts.upstream == nil ? .fetch(.upstream(Following.target(situation))) : nil
             },
             Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") { situation in
                 let target = Following.target(situation)
@@ -36,12 +36,12 @@ enum StandbyLeader {
                     .begin(.follow(target, restart: state == .needsRestart)), because: .changingUpstream(target))
             },
             Rule("streams", "What streams from the remote can't have diverged from it.") { situation in
-                situation.running?.isStreaming == true ? .settled(reason(situation)) : nil
+                situation.runningServer?.isStreaming == true ? .settled(reason(situation)) : nil
             },
         ]
             + Rejoining.whileStandbyLeader + [
                 Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") { situation in
-                    guard let obstacle = situation.observation.streamObstacle, !Following.isRestoringFromArchive(situation),
+                    guard let obstacle = situation.observation.streamingObstacle, !Following.isRestoringFromArchive(situation),
                         reason(situation) == .standbyLeading
                     else { return nil }
                     return .settled(.standbyLeadingNotStreaming(obstacle))
@@ -54,7 +54,7 @@ enum StandbyLeader {
             ])
 
     private static func reason(_ situation: Situation) -> Reason {
-        if situation.hasPerformed(.announce(.standbyLeader)) { return .standbyLeaderByHolding }
+        if situation.hasPerformed(.announceRole(.standbyLeader)) { return .standbyLeaderByHolding }
         return situation.server.refusal.map { Reason.loginRefused(leader: situation.me, $0) } ?? .standbyLeading
     }
 }

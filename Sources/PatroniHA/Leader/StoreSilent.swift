@@ -39,8 +39,8 @@ enum DCSOutage {
                 "demoted",
                 "A demoted primary still serves readers while the members wait for the store (HA-140), and so does a server that an agent finds stopped when it begins."
             ) { situation in
-                guard situation.server == .stopped, situation.memory.role == .demoted || isFoundStopped(situation), situation.job == nil,
-                    situation.memory.startFailure.flatMap(situation.backoff) == nil, situation.control != nil
+                guard situation.server == .stopped, situation.ruleState.role == .demoted || isFoundStopped(situation), situation.job == nil,
+                    situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil, situation.controlData != nil
                 else { return nil }
                 return .act(.begin(.start(.standby(.nobody))), because: .startedReadOnly)
             },
@@ -53,12 +53,12 @@ enum DCSOutage {
     /// Whether the server was already stopped when this agent started, for example after an upgrade or a power failure.
     /// It should then be started again.
     private static func isFoundStopped(_ situation: Situation) -> Bool {
-        situation.memory.hasSeenPostmaster != true && situation.remainingLease == .zero && situation.memory.bootstrap == .inactive
+        situation.ruleState.hasSeenPostmaster != true && situation.remainingLease == .zero && situation.ruleState.bootstrap == .inactive
     }
 
     /// Whether PostgreSQL accepts writes or is about to. A cluster that is being bootstrapped is exempt, because no
     /// other member has its data yet.
     private static func risksSplitBrain(_ situation: Situation) -> Bool {
-        situation.memory.bootstrap == .inactive && (situation.mayBeWritable || situation.willBeWritable)
+        situation.ruleState.bootstrap == .inactive && (situation.mayBeWritable || situation.willBeWritable)
     }
 }

@@ -8,12 +8,12 @@ enum SwitchingOver {
         "switching-over",
         "We hold the key, PostgreSQL runs or starts, and an operator asked for another leader (HA-114, HA-122).",
         when: { situation in
-            situation.holdsLeaderLock && situation.facts.renewal == .held && (situation.running != nil || situation.server == .starting)
-                && situation.request != nil && !situation.hasPerformed(.clearFailoverRequest)
+            situation.holdsLeaderLock && situation.facts.lockRenewal == .held && (situation.runningServer != nil || situation.server == .starting)
+                && situation.failoverRequest != nil && !situation.hasPerformed(.clearFailoverRequest)
         },
         [
             Rule("scheduled", "Its time has not come (HA-107).") { situation in
-                guard let request = situation.request, let schedule = request.scheduledAt, !situation.isPaused,
+                guard let request = situation.failoverRequest, let schedule = request.scheduledAt, !situation.isPaused,
                     schedule.time > situation.observation.wallTime
                 else { return nil }
                 let left = schedule.time - situation.observation.wallTime
@@ -23,7 +23,7 @@ enum SwitchingOver {
                 "stale",
                 "Its time passed while no leader could act; moving the leader now would surprise the operator (HA-107)."
             ) { situation in
-                guard let request = situation.request, let time = request.scheduledAt?.time, !situation.isPaused,
+                guard let request = situation.failoverRequest, let time = request.scheduledAt?.time, !situation.isPaused,
                     situation.observation.wallTime - time > situation.settings.loopWait * 3 / 2
                 else { return nil }
                 return .act(.clearFailoverRequest, because: .requestStale(request))
@@ -45,7 +45,7 @@ enum SwitchingOver {
                 return .act(.clearFailoverRequest, because: .requestNeedsCandidate(request))
             },
             Rule("ask-the-others", "Who is able to take over (HA-111)?") { situation in
-                dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty ? .ask(.statusOfPeers) : nil
+                dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty ? .fetch(.statusOfPeers) : nil
             },
             Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
                 situation in
@@ -62,13 +62,13 @@ enum SwitchingOver {
 
     /// Returns the request if it is due. In maintenance mode, only a primary hands over.
     private static func dueRequest(_ situation: Situation) -> FailoverRequest? {
-        guard let request = situation.request, !situation.isPaused || situation.isPrimary else { return nil }
+        guard let request = situation.failoverRequest, !situation.isPaused || situation.isPrimary else { return nil }
         guard let time = request.scheduledAt?.time else { return request }
         return situation.isPaused || time > situation.observation.wallTime ? nil : request
     }
 
     private static func candidates(_ situation: Situation) -> [Member] {
-        guard let request = situation.request else { return [] }
+        guard let request = situation.failoverRequest else { return [] }
         return situation.otherMembers.filter { member in
             guard situation.cluster?.member(member.name) != nil else { return false }
             switch situation.candidacy.obstacle(for: member.name, member.tags, chosen: request.candidate) {
@@ -92,7 +92,7 @@ enum SwitchingOver {
     /// Returns an obstacle if quorum commit requires an election and too few voters, including the candidate, are
     /// reachable.
     private static func tooFewVoters(_ situation: Situation) -> PromotionObstacle? {
-        guard situation.request?.isSwitchover == true, RaceComparison.usesQuorum(situation), let sync = situation.cluster?.sync else {
+        guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation), let sync = situation.cluster?.sync else {
             return nil
         }
         let voters = (situation.facts.peers ?? []).count { sync.hasStandby($0.name) && $0.response?.position != nil }

@@ -5,7 +5,7 @@ import PatroniClusterModel
 enum IsolatedLeader {
     static let table = RuleTable(
         "unheard-leader", "We hold the key and have renewed it, and standbys may take over before it ends.",
-        when: { $0.holdsLeaderLock && $0.facts.renewal == .held && $0.job == nil && !$0.isPaused },
+        when: { $0.holdsLeaderLock && $0.facts.lockRenewal == .held && $0.job == nil && !$0.isPaused },
         [
             Rule(
                 "replaced",
@@ -46,7 +46,7 @@ enum IsolatedLeader {
     /// terminated PostgreSQL, but the leader lock must still be released.
     private static func successor(_ situation: Situation) -> MemberName? {
         guard let cluster = situation.cluster else { return nil }
-        if situation.memory.role == .primary,
+        if situation.ruleState.role == .primary,
             let name = situation.observation.sealing.successor ?? cluster.successor(of: situation.me, in: cluster.successors)
         {
             return name
@@ -54,7 +54,7 @@ enum IsolatedLeader {
         guard situation.mayBeWritable else { return nil }
         // A primary stays suspended while `/sync` names its successor, regardless of the current `synchronous_mode`. It
         // cannot rewrite the key in that state, so it would stay suspended forever.
-        if situation.observation.sealing.isReplaced, !situation.settings.isSynchronous || situation.running == nil,
+        if situation.observation.sealing.isReplaced, !situation.settings.isSynchronous || situation.runningServer == nil,
             let name = cluster.sync.leader, !name.matches(situation.me)
         {
             return name

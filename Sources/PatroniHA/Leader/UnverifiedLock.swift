@@ -8,15 +8,15 @@ enum UnverifiedLock {
     static let table = RuleTable(
         "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
         when: { situation in
-            situation.memory.isLockUnverified == true && situation.facts.renewal == .held && situation.job == nil && !situation.isPaused
-                && !LeaderRace.isManualFailoverToSelf(situation) && (situation.server == .stopped || situation.running?.standby != nil)
+            situation.ruleState.isLockUnverified == true && situation.facts.lockRenewal == .held && situation.job == nil && !situation.isPaused
+                && !LeaderRace.isManualFailoverToSelf(situation) && (situation.server == .stopped || situation.runningServer?.standby != nil)
         },
         [
             Rule("restored", "The lock is from a backup of the DCS, so an election must decide.") { situation in
                 situation.observation.rollback == nil ? nil : release(situation, because: .releasedRestoredLock)
             },
             Rule("ask", "Only the other members can show that one of them has been the leader since.") { situation in
-                situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .ask(.statusOfPeers) : nil
+                situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
             },
             Rule("not-eligible", "This member would lose an election, so it must not become the primary.") { situation in
                 obstacle(situation).map { release(situation, because: .releasedUnverifiedLock($0)) }
@@ -25,7 +25,7 @@ enum UnverifiedLock {
 
     /// A higher failover priority of another member is no reason to change the leader.
     private static func obstacle(_ situation: Situation) -> PromotionObstacle? {
-        guard situation.running != nil else { return successorOfStoppedServer(situation) }
+        guard situation.runningServer != nil else { return successorOfStoppedServer(situation) }
         if situation.isOutsideSync, situation.settings.synchronousMode == .on { return .notSynchronous }
         let decisions =
             ([UnrecordedTimeline.rule] + RaceComparison.peerRules).map { $0.decide(situation) }
@@ -39,7 +39,7 @@ enum UnverifiedLock {
 
     /// A stopped server has no LSN to compare, but a newer timeline shows that another member has replaced it.
     private static func successorOfStoppedServer(_ situation: Situation) -> PromotionObstacle? {
-        guard let own = situation.control?.newestTimeline, let cluster = situation.cluster else { return nil }
+        guard let own = situation.controlData?.newestTimeline, let cluster = situation.cluster else { return nil }
         let newest = max(own, cluster.newestTimeline)
         let hasSuccessor = situation.facts.peers?.contains { $0.response?.timeline.map { $0 > newest } == true } ?? false
         return hasSuccessor ? .olderTimeline(own) : nil
@@ -61,10 +61,10 @@ enum UnrecordedTimeline {
             let peers = situation.facts.peers
         else { return nil }
         let better = peers.first { peer in
-            guard let answer = peer.response, answer.systemIdentifier == situation.systemIdentifier,
-                let timeline = answer.timeline, timeline > cluster.newestTimeline
+            guard let response = peer.response, response.systemIdentifier == situation.systemIdentifier,
+                let timeline = response.timeline, timeline > cluster.newestTimeline
             else { return false }
-            return !answer.isInRecovery || answer.position ?? .zero > situation.position
+            return !response.isInRecovery || response.position ?? .zero > situation.position
         }
         return better.map { .settled($0.reasonToDefer, again: .seconds(1)) }
     }

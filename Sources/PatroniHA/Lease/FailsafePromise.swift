@@ -119,7 +119,7 @@ package struct FailsafeView: Sendable, Hashable, Codable {
 
 extension Situation {
     /// The leader to which this member has promised not to take over.
-    package var promisedTo: MemberName? {
+    package var promisedLeader: MemberName? {
         guard let promise = observation.failsafe.promise, promise.isValid(at: observation.now), promise.leader != me
         else { return nil }
         return promise.leader
@@ -130,7 +130,7 @@ extension Situation {
     package func failsafeRefusal(to requester: MemberName, isAcquiringLock: Bool) -> FailsafeRefusal? {
         if requester == me || isAcquiringLock || mayBeWritable || willBeWritable { return .selfIsLeader }
         if remainingLease > .zero || holdsLeaderLock { return .selfIsLeader }
-        if let promised = promisedTo, promised != requester { return .otherLeader(promised) }
+        if let promised = promisedLeader, promised != requester { return .otherLeader(promised) }
         // A member that was seen with the leader lock might have renewed it just before.
         if let last = observation.failsafe.lastLeader, last.name != requester, isWithin(settings.ttl, of: last.at) {
             return last.name == me ? .selfIsLeader : .otherLeader(last.name)

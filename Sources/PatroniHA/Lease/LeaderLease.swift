@@ -14,14 +14,14 @@ import PatroniSupport
 ///
 /// A lease is measured from before its request was sent, so it expires before the lock does in the DCS (HA-382).
 package struct LeaderLease: Sendable, Hashable {
-    package private(set) var claim = Lease.none
+    package private(set) var currentLease = Lease.none
     /// The state on which the last leader race was decided. It is kept until the race is over.
-    package private(set) var race: RaceBasis?
+    package private(set) var raceSnapshot: LeaderRaceSnapshot?
     /// This member's promise to another leader not to acquire the lock.
-    package private(set) var promise: FailsafePromise?
+    package private(set) var failsafePromise: FailsafePromise?
     /// The fencing deadline, or nil if it has not been set yet. Until then, a primary left running by an earlier agent
     /// is fenced when that agent's lease expires.
-    package private(set) var deadline: Limit?
+    package private(set) var fencingDeadline: Limit?
     package private(set) var watchdogDeadline = Limit.unlimited
 
     /// Incremented whenever the claim is given up, so that responses to earlier requests can be ignored.
@@ -55,7 +55,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// complete yet.
     package private(set) var isPromotionRequested = false
     /// The time until which all other members have agreed that this primary continues without the DCS.
-    package private(set) var agreedUntil: Moment?
+    package private(set) var failsafeAgreedUntil: Moment?
 
     package init() {}
 
@@ -78,7 +78,7 @@ package struct LeaderLease: Sendable, Hashable {
             default: isPaused
             }
         if isFree { return .unlimited }
-        return if case .held(let end) = claim { .until(end) } else { .until(Moment(nanoseconds: 0)) }
+        return if case .held(let end) = currentLease { .until(end) } else { .until(Moment(nanoseconds: 0)) }
     }
 
     /// Returns the deadline to pass to the guards after a change, or nil if there is nothing to update.
@@ -88,9 +88,9 @@ package struct LeaderLease: Sendable, Hashable {
     /// can still renew the lock or stop PostgreSQL. The agent therefore gets one HA cycle before the guards terminate
     /// PostgreSQL.
     package func deadlineUpdate(since old: LeaderLease, at now: Moment) -> Limit? {
-        guard case .until(let end)? = deadline, end <= now else { return deadline }
-        if deadline == old.deadline { return nil }
-        return old.deadline == .unlimited && !makesPrimary ? .until(now + Self.maximumCycleDuration) : deadline
+        guard case .until(let end)? = fencingDeadline, end <= now else { return fencingDeadline }
+        if fencingDeadline == old.fencingDeadline { return nil }
+        return old.fencingDeadline == .unlimited && !makesPrimary ? .until(now + Self.maximumCycleDuration) : fencingDeadline
     }
 
     /// The maximum duration of an HA cycle in which every step is slow.
@@ -99,11 +99,11 @@ package struct LeaderLease: Sendable, Hashable {
     /// Whether the running job creates a primary. Such a job needs a valid lease and gets no extra HA cycle.
     private var makesPrimary: Bool { job == .promote || job == .start(.primary) }
 
-    package func isValid(at now: Moment) -> Bool { claim.isValid(at: now) }
+    package func isValid(at now: Moment) -> Bool { currentLease.isValid(at: now) }
     /// Returns a shorter renewal interval if the DCS grants less than `ttl`, so that a response can be as late as with
     /// other backends. Returns nil if one renewal per HA cycle is enough.
     package func renewalInterval(ttl: Duration) -> Duration? {
-        guard case .held = claim, let grantedDuration, grantedDuration < ttl else { return nil }
+        guard case .held = currentLease, let grantedDuration, grantedDuration < ttl else { return nil }
         return grantedDuration / 3
     }
     package var isReleasing: Bool { pendingReleases > 0 }
@@ -112,14 +112,14 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Returns the leader that this member allows to continue without the DCS.
     package func promisedLeader(at now: Moment, me: MemberName) -> MemberName? {
-        guard let promise, promise.isValid(at: now), promise.leader != me, !isValid(at: now) else { return nil }
-        return promise.leader
+        guard let failsafePromise, failsafePromise.isValid(at: now), failsafePromise.leader != me, !isValid(at: now) else { return nil }
+        return failsafePromise.leader
     }
 
     // MARK: Leader lock
 
     /// The state of the lease when a request about the leader lock was sent.
-    package struct Request: Sendable, Hashable {
+    package struct LockRequest: Sendable, Hashable {
         package let sent: Moment
         /// Whether this member held a valid lease when it sent the request.
         package let wasHeld: Bool
@@ -128,7 +128,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Must be called before every request for the lock. Returns nil if the request is not allowed, because the lock is
     /// being released or a failsafe promise applies.
-    package mutating func beginLockRequest(at now: Moment, me: MemberName) -> Request? {
+    package mutating func beginLockRequest(at now: Moment, me: MemberName) -> LockRequest? {
         if isReleasing || promisedLeader(at: now, me: me) != nil { return nil }
         pendingRequests += 1
         return makeRequest(at: now)
@@ -136,15 +136,15 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Begins a request for a free lock. `cluster` is the state on which the race was decided, and it is recorded
     /// whether or not a response arrives.
-    package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> Request? {
+    package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> LockRequest? {
         guard let request = beginLockRequest(at: now, me: me) else { return nil }
-        race = RaceBasis(cluster)
+        raceSnapshot = LeaderRaceSnapshot(cluster)
         return request
     }
 
     /// Captures the lease state before a failsafe request is sent to the other members.
-    package func makeRequest(at now: Moment) -> Request {
-        Request(sent: now, wasHeld: isValid(at: now), epoch: epoch)
+    package func makeRequest(at now: Moment) -> LockRequest {
+        LockRequest(sent: now, wasHeld: isValid(at: now), epoch: epoch)
     }
 
     /// Must be called after every request, even if there was no response. Returns nil if the claim was given up in the
@@ -153,22 +153,22 @@ package struct LeaderLease: Sendable, Hashable {
     /// The lease never exceeds `ttl`, even if the DCS grants more, because the other members assume `ttl` while the DCS
     /// is unreachable.
     package mutating func record(
-        _ response: LeaderLockResponse, for request: Request, ttl: Duration
+        _ response: LeaderLockResponse, for request: LockRequest, ttl: Duration
     ) -> LeaderLockOutcome? {
         pendingRequests -= 1
         guard request.epoch == epoch else { return nil }
         switch response {
         case .held(let validity):
             grantedDuration = min(validity, ttl)
-            claim = .held(until: request.sent + min(validity, ttl))
-            (promise, agreedUntil) = (nil, nil)
+            currentLease = .held(until: request.sent + min(validity, ttl))
+            (failsafePromise, failsafeAgreedUntil) = (nil, nil)
         case .lostTo:
-            claim = .none
-            race = nil
+            currentLease = .none
+            raceSnapshot = nil
         case .unknown:
             // The request might still have reached the DCS, and would have shortened the lease if `ttl` was lowered.
             let end = request.sent + min(grantedDuration ?? ttl, ttl)
-            if case .held(let until) = claim { claim = .held(until: min(until, end)) }
+            if case .held(let until) = currentLease { currentLease = .held(until: min(until, end)) }
         }
         updateDeadlines()
         return response.outcome
@@ -176,7 +176,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Gives up the claim. Responses to pending requests cannot renew it.
     package mutating func giveUp() {
-        claim = .none
+        currentLease = .none
         epoch += 1
     }
 
@@ -191,32 +191,32 @@ package struct LeaderLease: Sendable, Hashable {
     package mutating func endRelease(_ outcome: WriteOutcome) {
         pendingReleases -= 1
         if case .unknown = outcome { return }
-        race = nil
+        raceSnapshot = nil
     }
 
     // MARK: Failsafe mode
 
     /// Records the members' responses to a failsafe request and returns the resulting claim.
     package mutating func record(
-        _ answers: FailsafeResponses, for request: Request, at now: Moment, _ settings: ClusterSettings
+        _ responses: FailsafeResponses, for request: LockRequest, at now: Moment, _ settings: ClusterSettings
     ) -> Lease {
         // The claim was given up in the meantime, so the responses refer to a lease that no longer exists.
         guard request.epoch == epoch else { return .none }
-        claim = answers.extendedLease(claim, sentAt: request.sent, receivedAt: now, settings)
-        if answers.areUnanimous, case .held(let end) = claim { agreedUntil = end }
+        currentLease = responses.extendedLease(currentLease, sentAt: request.sent, receivedAt: now, settings)
+        if responses.areUnanimous, case .held(let end) = currentLease { failsafeAgreedUntil = end }
         updateDeadlines()
-        return claim
+        return currentLease
     }
 
     /// Records a promise. This must happen before the promise is sent.
-    package mutating func recordPromise(_ promise: FailsafePromise) { self.promise = promise }
+    package mutating func recordPromise(_ promise: FailsafePromise) { self.failsafePromise = promise }
 
     // MARK: Leader race
 
     /// Records the cluster state that was read from the DCS.
     package mutating func observe(_ cluster: Cluster, me: MemberName) {
         hasSeenDCS = true
-        race?.observe(cluster, me: me)
+        raceSnapshot?.observe(cluster, me: me)
         let areThere =
             cluster.members.contains { $0.name != me }
             || cluster.status.retainedSlots?.contains { $0 != me.slotName } == true
@@ -230,13 +230,13 @@ package struct LeaderLease: Sendable, Hashable {
         updateDeadlines()
     }
 
-    package mutating func recordNoInterveningLeader() { race?.recordNoInterveningLeader() }
-    package mutating func recordOwnSyncWrite() { race?.recordOwnSyncWrite() }
-    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) { race?.recordTakeover(state, from: old) }
+    package mutating func recordNoInterveningLeader() { raceSnapshot?.recordNoInterveningLeader() }
+    package mutating func recordOwnSyncWrite() { raceSnapshot?.recordOwnSyncWrite() }
+    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) { raceSnapshot?.recordTakeover(state, from: old) }
 
     /// Ends the race, because its winner now has the role that the cluster requires of its leader.
     package mutating func finishRace(at now: Moment) {
-        if race?.canEnd == true, isValid(at: now) { race = nil }
+        if raceSnapshot?.canEnd == true, isValid(at: now) { raceSnapshot = nil }
     }
 
     // MARK: Jobs and server state
@@ -273,12 +273,12 @@ package struct LeaderLease: Sendable, Hashable {
         self.mayWrite = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
         if server.running != nil { isStartingAsReplica = false }
-        if claim != .none { return updateDeadlines() }
+        if currentLease != .none { return updateDeadlines() }
         switch server {
         case .stopped: disarm()
         // An earlier agent might have requested this replica's promotion, so its deadline stays until the DCS has been
         // read.
-        case .running(let running) where !running.isPrimary && (hasSeenDCS || deadline != nil): disarm()
+        case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil): disarm()
         case .running, .starting, .unresponsive: break
         }
     }
@@ -289,15 +289,15 @@ package struct LeaderLease: Sendable, Hashable {
     }
 
     /// Removes both deadlines, so that the guards do not terminate a server that the agent deliberately leaves running.
-    package mutating func disarm() { (deadline, watchdogDeadline) = (.unlimited, .unlimited) }
+    package mutating func disarm() { (fencingDeadline, watchdogDeadline) = (.unlimited, .unlimited) }
 
     private mutating func updateDeadlines() {
         // Maintenance mode also suspends a deadline that an earlier agent has set.
-        if isPaused { (deadline, watchdogDeadline) = (deadline ?? .unlimited, .unlimited) }
-        guard case .held(let end) = claim else { return }
+        if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
+        guard case .held(let end) = currentLease else { return }
         watchdogDeadline = isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)
         // A replica or a standby leader can outlive its lease, because it accepts no writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
-        deadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)
+        fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)
     }
 }

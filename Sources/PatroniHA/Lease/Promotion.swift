@@ -14,13 +14,13 @@ package struct Promotion: Sendable, Hashable {
         /// Arm the guards that fence a primary when its lease expires. They must be active before the promotion.
         case armGuards
         /// Run the operator's `pre_promote` script.
-        case runScript
+        case runPrePromoteScript
         /// Check in the DCS whether another member has been the leader since the election.
         case verifyInDCS
         /// Write `/sync` if it still has the version that the election was based on.
         case writeSync(SyncState, ifVersion: KeyVersion?)
         /// Set the standbys that the first commit waits for. Nil selects the operator's configured value.
-        case setNames(SynchronousNames?)
+        case setSynchronousStandbyNames(SynchronousNames?)
         /// Reserve a timeline ID. The DCS assigns each ID to only one promotion.
         case claimTimeline
         case promote(TimelineClaim)
@@ -32,7 +32,7 @@ package struct Promotion: Sendable, Hashable {
         case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case armGuards, runScript, verifyInDCS = "askStore", writeSync, setNames, claimTimeline, promote, stopServer, releaseLock = "releaseKey"
+            case armGuards, runPrePromoteScript = "runScript", verifyInDCS = "askStore", writeSync, setSynchronousStandbyNames = "setNames", claimTimeline, promote, stopServer, releaseLock = "releaseKey"
             case pause, finished
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
@@ -41,8 +41,8 @@ package struct Promotion: Sendable, Hashable {
         package var needsLease: Bool {
             switch self {
             case .verifyInDCS, .writeSync, .claimTimeline, .promote: true
-            case .setNames(let names): names == nil
-            case .armGuards, .runScript, .stopServer, .releaseLock, .pause, .finished: false
+            case .setSynchronousStandbyNames(let names): names == nil
+            case .armGuards, .runPrePromoteScript, .stopServer, .releaseLock, .pause, .finished: false
             }
         }
     }
@@ -54,13 +54,13 @@ package struct Promotion: Sendable, Hashable {
         case scriptFailed(String)
         /// No other member has been the leader since the election. The value holds the current replication mode and
         /// `/sync` as of the election.
-        case noInterveningLeader(Terms)
+        case noInterveningLeader(SynchronousInputs)
         case interveningLeader(String)
         case dcsUnreachable(DCSError)
         /// `isOurs` is true if the write conflicted but the key already has the intended value.
         case syncWritten(WriteOutcome, isOurs: Bool)
-        case namesSet
-        case namesNotSet(String)
+        case standbyNamesSet
+        case standbyNamesNotSet(String)
         case timelineClaimed(TimelineClaim)
         case timelineNotClaimed(String)
         case promoted
@@ -74,7 +74,7 @@ package struct Promotion: Sendable, Hashable {
 
         private enum CodingKeys: String, CodingKey {
             case guardsArmed, guardsMissing, scriptEnded, scriptFailed, noInterveningLeader = "nobodyHasLed", interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
-            case syncWritten, namesSet, namesNotSet, timelineClaimed, timelineNotClaimed, promoted, promotionFailed
+            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineClaimed, timelineNotClaimed, promoted, promotionFailed
             case serverStopped, serverNotStopped, lockReleased = "keyReleased", paused, refused
         }
         private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
@@ -82,7 +82,7 @@ package struct Promotion: Sendable, Hashable {
     }
 
     /// The inputs that determine which standbys the first commit waits for.
-    package struct Terms: Sendable, Hashable, Codable {
+    package struct SynchronousInputs: Sendable, Hashable, Codable {
         package var me: MemberName
         package var isSynchronous: Bool
         package var isQuorum: Bool
@@ -90,17 +90,17 @@ package struct Promotion: Sendable, Hashable {
         /// The contents of `/sync` at the time of the election.
         package var sync: SyncState
         /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do.
-        package var canWaitForAny: Bool
+        package var supportsQuorumCommit: Bool
 
-        private enum CodingKeys: String, CodingKey { case me, isSynchronous, isQuorum, isStrict, sync, canWaitForAny }
+        private enum CodingKeys: String, CodingKey { case me, isSynchronous, isQuorum, isStrict, sync, supportsQuorumCommit = "canWaitForAny" }
 
-        package init(me: MemberName, settings: ClusterSettings, sync: SyncState, canWaitForAny: Bool) {
+        package init(me: MemberName, settings: ClusterSettings, sync: SyncState, supportsQuorumCommit: Bool) {
             self.me = me
             isSynchronous = settings.managesSynchronousStandbys
             isQuorum = settings.synchronousMode == .quorum
             isStrict = settings.isSynchronousModeStrict
             self.sync = sync
-            self.canWaitForAny = canWaitForAny
+            self.supportsQuorumCommit = supportsQuorumCommit
         }
 
         /// The synchronous state after the takeover. In priority mode, only the new primary is listed at first. With
@@ -115,12 +115,12 @@ package struct Promotion: Sendable, Hashable {
         package var nextSync: SyncState { takeover.sync }
 
         /// Whether the very first commit must wait for a standby, because strict mode is on or `/sync` lists standbys.
-        var needsNames: Bool { isStrict || !takeover.sync.standbys.isEmpty }
+        var needsSynchronousStandby: Bool { isStrict || !takeover.sync.standbys.isEmpty }
 
-        package var names: SynchronousNames {
+        package var standbyNames: SynchronousNames {
             let takeover = takeover
             if takeover.count == 0 { return isStrict ? .anyStandby : .noStandby }
-            return canWaitForAny
+            return supportsQuorumCommit
                 ? .any(takeover.count, of: takeover.names) : .first(takeover.count, of: takeover.names)
         }
     }
@@ -135,9 +135,9 @@ package struct Promotion: Sendable, Hashable {
     }
 
     private var step = Step.armGuards
-    private var terms: Terms?
+    private var terms: SynchronousInputs?
     /// The outcome to report after the remaining cleanup steps.
-    private var ending = Outcome.succeeded
+    private var finalOutcome = Outcome.succeeded
 
     package init() {}
 
@@ -149,33 +149,33 @@ package struct Promotion: Sendable, Hashable {
         switch (step, event) {
         case (.finished, _): break
         case (_, .refused(let why)): step = .finished(.failed(why))
-        case (.armGuards, .guardsArmed): step = .runScript
+        case (.armGuards, .guardsArmed): step = .runPrePromoteScript
         case (.armGuards, .guardsMissing(let why)): abandon(.failed(why))
-        case (.runScript, .scriptEnded): step = .verifyInDCS
-        case (.runScript, .scriptFailed(let why)):
+        case (.runPrePromoteScript, .scriptEnded): step = .verifyInDCS
+        case (.runPrePromoteScript, .scriptFailed(let why)):
             abandon(.failed("Promotion cancelled because the pre-promote script failed: \(why)"))
         case (.verifyInDCS, .noInterveningLeader(let terms)):
             self.terms = terms
-            step = terms.isSynchronous ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setNames(nil)
+            step = terms.isSynchronous ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
         case (.verifyInDCS, .interveningLeader(let change)):
             abandon(.postponed("somebody has led since the members were asked: \(change)"))
         case (.verifyInDCS, .dcsUnreachable(let failure)):
             tryAgain("the store does not say whether somebody has led since: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
-        case (.setNames, .namesSet): step = .claimTimeline
-        case (.setNames(let names), .namesNotSet(let why)) where names != nil && terms?.needsNames == true:
+        case (.setSynchronousStandbyNames, .standbyNamesSet): step = .claimTimeline
+        case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why)) where names != nil && terms?.needsSynchronousStandby == true:
             tryAgain("synchronous_standby_names could not be set: \(why)", after: .seconds(1))
-        case (.setNames, .namesNotSet): step = .claimTimeline
+        case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .claimTimeline
         case (.claimTimeline, .timelineClaimed(let claim)): step = .promote(claim)
         case (.claimTimeline, .timelineNotClaimed(let why)): tryAgain("the new timeline has no number yet: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
-            ending = .failed(why)
-            step = wasTold ? .stopServer : .finished(ending)
+            finalOutcome = .failed(why)
+            step = wasTold ? .stopServer : .finished(finalOutcome)
         case (.stopServer, .serverStopped): step = .releaseLock
         // The leader lock must be kept, because this server might still become a primary.
-        case (.stopServer, .serverNotStopped): step = .finished(ending)
-        case (.releaseLock, .lockReleased), (.pause, .paused): step = .finished(ending)
+        case (.stopServer, .serverNotStopped): step = .finished(finalOutcome)
+        case (.releaseLock, .lockReleased), (.pause, .paused): step = .finished(finalOutcome)
         default: break
         }
     }
@@ -184,7 +184,7 @@ package struct Promotion: Sendable, Hashable {
     /// be synchronous, so the promotion is abandoned and the race starts again.
     private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
-        case .written: step = .setNames(terms?.names)
+        case .written: step = .setSynchronousStandbyNames(terms?.standbyNames)
         case .conflict where isOurs: step = .finished(.postponed("an earlier write of the sync key has landed"))
         case .conflict: abandon(.postponed("synchronous replication state was updated by somebody else"))
         case .unknown(let failure): tryAgain("the store did not say whether the sync key was written: \(failure)")
@@ -192,12 +192,12 @@ package struct Promotion: Sendable, Hashable {
     }
 
     private mutating func abandon(_ ending: Outcome) {
-        self.ending = ending
+        self.finalOutcome = ending
         step = .releaseLock
     }
 
     private mutating func tryAgain(_ why: String, after delay: Duration = .milliseconds(200)) {
-        ending = .postponed(why)
+        finalOutcome = .postponed(why)
         step = .pause(delay)
     }
 }

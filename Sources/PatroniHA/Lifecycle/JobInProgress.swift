@@ -11,8 +11,8 @@ enum JobInProgress {
         [
             Rule("start-called-off", "The start took too long: stop what there is of it and let another member lead.") {
                 situation in
-                guard situation.job == nil, situation.facts.renewal == .held else { return nil }
-                return .act(.begin(.demote(.immediate)), because: .stoppedStartTimeout)
+                guard situation.job == nil, situation.facts.lockRenewal == .held else { return nil }
+                return .act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout)
             },
             Rule("look-again", "What a task that was called off has left behind shows only at the next look.") { situation in
                 situation.job == nil && !situation.mayBeWritable ? .settled(.recheckingAfterCancel, again: .zero) : nil
@@ -24,26 +24,26 @@ enum JobInProgress {
                 guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation), elapsedStartTime(situation) > limit else {
                     return nil
                 }
-                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedStartTimeout))
+                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedAfterStartTimeout))
             },
             Rule(
                 "promotion-stands-still",
                 "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if a standby can take over."
             ) { situation in
                 guard situation.job == .promote, situation.observation.job?.isIrreversible == true, situation.holdsLeaderLock, !situation.isPaused,
-                    let since = situation.memory.replay?.since, situation.observation.now - since >= replayStallTimeout
+                    let since = situation.ruleState.replayProgress?.since, situation.observation.now - since >= replayStallTimeout
                 else { return nil }
                 return situation.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
             Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
                 situation in
-                guard let job = situation.job, !job.isDemotion, situation.memory.bootstrap == .inactive, hasLostLeaderLock(situation) else {
+                guard let job = situation.job, !job.isDemotion, situation.ruleState.bootstrap == .inactive, hasLostLeaderLock(situation) else {
                     return nil
                 }
                 let isBeforeOrder = job == .promote && situation.observation.job?.isIrreversible != true
                 if situation.isPaused, !isBeforeOrder, !situation.hasUnfinishedPromotion { return nil }
                 guard situation.mayBeWritable || situation.willBeWritable else { return nil }
-                return .act(.cancelJob, because: job == .promote ? .promotionLost : .jobLost(job))
+                return .act(.cancelJob, because: job == .promote ? .lockLostBeforePromotion : .lockLostDuringJob(job))
             },
             Rule(
                 "old-database",
@@ -56,13 +56,13 @@ enum JobInProgress {
                 }
             },
             Rule("keep-the-key", "The key was renewed; the task goes on (HA-161).") { situation in
-                guard let job = situation.job, situation.facts.renewal == .held else { return nil }
+                guard let job = situation.job, situation.facts.lockRenewal == .held else { return nil }
                 return .settled(.renewedLock(during: job))
             },
             Rule("wait", "Everything else waits for its end (HA-163).") { situation in
                 situation.job.map { job in
-                    situation.memory.isStartAfterDemotion(job)
-                        ? .settled(.startingAfterDemotion) : .settled(.jobInProgress(situation.memory.reportedJob(for: job)))
+                    situation.ruleState.isStartAfterDemotion(job)
+                        ? .settled(.startingAfterDemotion) : .settled(.jobInProgress(situation.ruleState.reportedJob(for: job)))
                 }
             },
         ])
@@ -75,22 +75,22 @@ enum JobInProgress {
     private static func startTimeout(_ situation: Situation) -> Duration? {
         switch situation.job {
         case .start(.primary): situation.settings.primaryStartTimeout
-        case .restart(let limit) where situation.memory.role == .primary: limit ?? situation.settings.primaryStartTimeout
+        case .restart(let limit) where situation.ruleState.role == .primary: limit ?? situation.settings.primaryStartTimeout
         default: nil
         }
     }
 
     /// Returns how long PostgreSQL has been starting. For a restart, the time spent on the shutdown is excluded.
     private static func elapsedStartTime(_ situation: Situation) -> Duration {
-        let began = situation.job == .start(.primary) ? situation.observation.job?.since : situation.memory.startingSince
+        let began = situation.job == .start(.primary) ? situation.observation.job?.since : situation.ruleState.startingSince
         return situation.observation.now - (began ?? situation.observation.now)
     }
 
     private static func hasLostLeaderLock(_ situation: Situation) -> Bool {
         // The DCS might have been read before this member's takeover.
         if let leader = situation.leader {
-            return leader != situation.me && !(situation.hasPerformed(.takeOver) && situation.facts.acquisition == .held)
+            return leader != situation.me && !(situation.hasPerformed(.takeOver) && situation.facts.lockAcquisition == .held)
         }
-        return situation.isUnlocked && situation.facts.acquisition != .held && situation.remainingLease == .zero
+        return situation.isUnlocked && situation.facts.lockAcquisition != .held && situation.remainingLease == .zero
     }
 }

@@ -12,14 +12,14 @@ enum UnresponsiveServer {
                 "give-way",
                 "A primary that has shown no sign of life for half a ttl (5 s with sealed failover) and fails a final check is killed, so that it cannot resume after the failover."
             ) { situation in
-                guard situation.holdsLeaderLock, !situation.isPaused, situation.memory.role == .primary,
-                    let since = situation.memory.unresponsiveSince, situation.observation.now - since >= timeout(situation)
+                guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,
+                    let since = situation.ruleState.unresponsiveSince, situation.observation.now - since >= timeout(situation)
                 else { return nil }
                 return situation.whenFailoverIsPossible(killUnlessAlive(situation))
             },
             Rule("primary-without-key", "Another member leads or may, and this one may still accept writes (HA-133).") {
                 situation in
-                guard !situation.holdsLeaderLock, situation.leader != nil || situation.remainingLease == .zero, situation.memory.role == .primary,
+                guard !situation.holdsLeaderLock, situation.leader != nil || situation.remainingLease == .zero, situation.ruleState.role == .primary,
                     !situation.isPaused
                 else { return nil }
                 return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedWithoutLock)
@@ -34,7 +34,7 @@ enum UnresponsiveServer {
     /// Kills the primary unless a final check finds it alive. The check runs after the other members have been queried,
     /// so that nothing slow happens between it and the kill.
     private static func killUnlessAlive(_ situation: Situation) -> Decision? {
-        if situation.facts.liveness == nil { return .ask(.liveness) }
+        if situation.facts.liveness == nil { return .fetch(.liveness) }
         return recentSignOfLife(situation) == nil ? .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive) : nil
     }
 

@@ -8,7 +8,7 @@ package struct RestartRequest: Sendable, Hashable {
     /// Restart only if the member has this role.
     package var role: MemberRole?
     /// Restart only if `server_version_num` is lower than this (HA-411).
-    package var olderThan: Int?
+    package var onlyIfVersionBelow: Int?
     /// Restart only if a changed setting is pending a restart. `false` is equivalent to nil, but a scheduled restart
     /// echoes it, as Patroni does.
     package var onlyIfPending: Bool?
@@ -16,10 +16,10 @@ package struct RestartRequest: Sendable, Hashable {
     package var timeout: Duration?
 
     package init(
-        role: MemberRole? = nil, olderThan: Int? = nil, onlyIfPending: Bool? = nil, timeout: Duration? = nil
+        role: MemberRole? = nil, onlyIfVersionBelow: Int? = nil, onlyIfPending: Bool? = nil, timeout: Duration? = nil
     ) {
         self.role = role
-        self.olderThan = olderThan
+        self.onlyIfVersionBelow = onlyIfVersionBelow
         self.onlyIfPending = onlyIfPending
         self.timeout = timeout
     }
@@ -76,7 +76,7 @@ package enum RestartCondition: String, Sendable, Hashable {
 extension OperatorRequest {
     /// Decides on the request. The observation must be current, because a stale one could cause a leader to be
     /// reinitialized.
-    package func evaluate(_ observation: Observation, _ memory: RuleMemory, isRestartPending: Bool) -> OperatorRequestOutcome {
+    package func evaluate(_ observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> OperatorRequestOutcome {
         switch self {
         case .restart(let request):
             if let condition = request.unmetCondition(by: observation, memory, isRestartPending: isRestartPending) {
@@ -104,9 +104,9 @@ extension OperatorRequest {
 
 extension RestartRequest {
     /// Returns the first condition that is not met, or nil if all are met. Patroni logs the last one instead.
-    fileprivate func unmetCondition(by observation: Observation, _ memory: RuleMemory, isRestartPending: Bool) -> RestartCondition? {
+    fileprivate func unmetCondition(by observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> RestartCondition? {
         if onlyIfPending == true, !isRestartPending { return .pending }
-        if let olderThan, let version = observation.server.running?.version, version >= olderThan { return .version }
+        if let onlyIfVersionBelow, let version = observation.server.running?.version, version >= onlyIfVersionBelow { return .version }
         if let role, role != memory.role { return .role }
         return nil
     }
@@ -117,12 +117,12 @@ package struct ScheduledRestart: Sendable, Hashable {
     package var at: ScheduledTime
     package var request: RestartRequest
     /// The start time of the postmaster that the operator intends to restart.
-    package var postmasterStart: WallTime?
+    package var postmasterStartTime: WallTime?
 
-    package init(at: ScheduledTime, request: RestartRequest, postmasterStart: WallTime?) {
+    package init(at: ScheduledTime, request: RestartRequest, postmasterStartTime: WallTime?) {
         self.at = at
         self.request = request
-        self.postmasterStart = postmasterStart
+        self.postmasterStartTime = postmasterStartTime
     }
 
     package enum DueState: Sendable, Hashable {
@@ -138,7 +138,7 @@ package struct ScheduledRestart: Sendable, Hashable {
 
     package func dueState(_ observation: Observation) -> DueState {
         if observation.job != nil { return .later }
-        if let seen = observation.server.running?.postmasterStart, let postmasterStart, seen != postmasterStart {
+        if let seen = observation.server.running?.postmasterStart, let postmasterStartTime, seen != postmasterStartTime {
             return .alreadyRestarted
         }
         if observation.settings.isPaused || at.time > observation.wallTime { return .later }

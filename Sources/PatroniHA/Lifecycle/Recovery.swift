@@ -4,14 +4,14 @@ import PatroniClusterModel
 
 enum StoppedServer {
     static let table = RuleTable(
-        "recovery", "There is a database, and no postmaster.", when: { $0.server == .stopped && $0.control != nil },
+        "recovery", "There is a database, and no postmaster.", when: { $0.server == .stopped && $0.controlData != nil },
         [
             Rule(
                 "paused-leader",
                 "In maintenance mode the operator stopped it; the key must not promise a primary (HA-032, HA-174). A cluster that is just becoming a standby cluster goes on."
             ) { situation in
                 guard situation.isPaused, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock),
-                    !(situation.isStandbyCluster && situation.memory.role == .demoted)
+                    !(situation.isStandbyCluster && situation.ruleState.role == .demoted)
                 else { return nil }
                 return .act(.releaseLeaderLock, because: .releasedNotRunning)
             },
@@ -19,15 +19,15 @@ enum StoppedServer {
                 "paused",
                 "In maintenance mode nothing is started, except what an operator's failover or reinit stopped (HA-032, HA-167, HA-250)."
             ) { situation in
-                situation.isPaused && situation.memory.role != .demoted && situation.memory.unstartedClone == nil
+                situation.isPaused && situation.ruleState.role != .demoted && situation.ruleState.unstartedClone == nil
                     ? .settled(situation.hasPerformed(.releaseLeaderLock) ? .releasedNotRunning : .notRunningWhilePaused) : nil
             },
             Rule(
                 "leader-failed-to-start",
                 "The start failed, also that of a restart; another member shall lead (HA-027, HA-156)."
             ) { situation in
-                guard situation.holdsLeaderLock, situation.memory.startFailure != nil else { return nil }
-                if situation.memory.role != .demoted { return .act(.announce(.demoted), because: .releasedAfterFailedStart) }
+                guard situation.holdsLeaderLock, situation.ruleState.startFailure != nil else { return nil }
+                if situation.ruleState.role != .demoted { return .act(.announceRole(.demoted), because: .releasedAfterFailedStart) }
                 if !situation.hasPerformed(.releaseLeaderLock) { return .act(.releaseLeaderLock, because: .releasedAfterFailedStart) }
                 return .settled(.releasedAfterFailedStart, again: .seconds(1))
             },
@@ -48,7 +48,7 @@ enum StoppedServer {
                     let recorded = situation.cluster?.timeline
                 else { return nil }
                 return .act(
-                    .releaseLeaderLock, because: .olderTimeline(own: situation.control?.newestTimeline, recorded: recorded))
+                    .releaseLeaderLock, because: .olderTimeline(own: situation.controlData?.newestTimeline, recorded: recorded))
             },
             Rule(
                 "restart-the-primary",
@@ -62,7 +62,7 @@ enum StoppedServer {
                 return .act(.begin(.start(.standby(.nobody))), because: .startingWithLock)
             },
             Rule("start-failed", "It failed a moment ago; the same at once would fail again (HA-027).") { situation in
-                guard let failure = situation.memory.startFailure, let left = situation.backoff(failure) else { return nil }
+                guard let failure = situation.ruleState.startFailure, let left = situation.remainingBackoff(failure) else { return nil }
                 return .settled(.startFailed(failure.reason), again: left)
             },
         ] + Rejoining.whileStopped + [
@@ -70,8 +70,8 @@ enum StoppedServer {
                 "hand-over",
                 "We have just stopped to hand over: give the successor a moment before coming back (HA-118)."
             ) { situation in
-                guard situation.isUnlocked, situation.memory.role == .demoted,
-                    situation.isWithin(situation.settings.loopWait, of: situation.memory.stoppedSince)
+                guard situation.isUnlocked, situation.ruleState.role == .demoted,
+                    situation.isWithin(situation.settings.loopWait, of: situation.ruleState.stoppedSince)
                 else { return nil }
                 return .settled(.waitingForSuccessor, again: .milliseconds(200))
             },
@@ -97,16 +97,16 @@ enum StoppedServer {
         ])
 
     private static func wasLeadingPrimary(_ situation: Situation) -> Bool {
-        guard situation.holdsLeaderLock, situation.control?.state.wasPrimary == true, situation.memory.role != .demoted else {
+        guard situation.holdsLeaderLock, situation.controlData?.state.wasPrimary == true, situation.ruleState.role != .demoted else {
             return false
         }
         // A standby cluster has no primary. A server that crashed while it was still a primary is first recovered and
         // shut down cleanly.
-        return !situation.isStandbyCluster || situation.memory.crashedAt != nil && situation.memory.role == .primary
+        return !situation.isStandbyCluster || situation.ruleState.crashedAt != nil && situation.ruleState.role == .primary
     }
 
     private static func hasCrashedAsStandbyLeader(_ situation: Situation) -> Bool {
-        situation.holdsLeaderLock && situation.isStandbyCluster && situation.memory.crashedAt != nil && situation.memory.role == .standbyLeader
+        situation.holdsLeaderLock && situation.isStandbyCluster && situation.ruleState.crashedAt != nil && situation.ruleState.role == .standbyLeader
     }
 
     /// Returns the upstream while there is no leader. Only the remote source is available then, even in maintenance

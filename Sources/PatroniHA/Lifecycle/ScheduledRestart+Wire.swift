@@ -8,7 +8,7 @@ extension ScheduledRestart {
     package var json: JSONObject {
         var out: JSONObject = ["schedule": .string(at.iso)]
         out["role"] = request.role.map { .string($0.rawValue) }
-        out["postgres_version"] = request.olderThan.map { .string(Self.versionText($0)) }
+        out["postgres_version"] = request.onlyIfVersionBelow.map { .string(Self.versionText($0)) }
         out["timeout"] = request.timeout.map { .int($0.wholeSeconds) }
         out["restart_pending"] = request.onlyIfPending.map(JSON.bool)
         return out
@@ -17,7 +17,7 @@ extension ScheduledRestart {
     /// The representation in the member key, which adds the start time of the postmaster to be restarted (DCS-028).
     package var publishedJSON: JSONObject {
         var out = json
-        out["postmaster_start_time"] = postmasterStart.map { .string($0.iso8601(separator: " ")) }
+        out["postmaster_start_time"] = postmasterStartTime.map { .string($0.iso8601(separator: " ")) }
         return out
     }
 

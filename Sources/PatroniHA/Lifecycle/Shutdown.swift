@@ -113,7 +113,7 @@ package struct Shutdown: Sendable, Hashable {
     private enum HandoverPhase: Sendable, Hashable {
         case ask
         case wait(Duration)
-        case report(then: Duration?)
+        case writePosition(then: Duration?)
         case waitForEnd
     }
 
@@ -125,8 +125,8 @@ package struct Shutdown: Sendable, Hashable {
     private let reasonToKeepRunning: Outcome.Reason?
     private var job: Job?
     private var phase = Phase.begin
-    private var hasReported = false
-    private var hasReleased = false
+    private var hasWrittenPosition = false
+    private var hasReleasedLock = false
 
     package init(_ observation: Observation, purpose: Purpose = .handingOver) {
         me = observation.me
@@ -155,7 +155,7 @@ package struct Shutdown: Sendable, Hashable {
         case .stopping, .released: return .watchServer(atMost: nil)
         case .handingOver(let handover, .ask): return .queryPeers(handover.candidates)
         case .handingOver(_, .wait(let pause)): return .watchServer(atMost: pause)
-        case .handingOver(let handover, .report): return .writePosition(position(handover.checkpoint))
+        case .handingOver(let handover, .writePosition): return .writePosition(position(handover.checkpoint))
         case .handingOver(_, .waitForEnd): return .watchServer(atMost: nil)
         case .releasing(let position, _), .stopped(let position): return .releaseLock(position: position)
         case .publishing: return .publishMember
@@ -173,12 +173,12 @@ package struct Shutdown: Sendable, Hashable {
         case (.begin, .stopRequested): phase = .stopping
         case (.stopping, .checkpointWritten(let checkpoint, let now)): handleCheckpoint(checkpoint, now)
         case (.handingOver(let handover, .ask), .peers(let peers, let now)): evaluateHandover(handover, peers, now)
-        case (.handingOver(let handover, .report(let pause)), .positionWritten):
-            hasReported = true
+        case (.handingOver(let handover, .writePosition(let pause)), .positionWritten):
+            hasWrittenPosition = true
             phase = .handingOver(handover, pause.map(HandoverPhase.wait) ?? .waitForEnd)
         case (.handingOver(let handover, .wait), .timedOut): phase = .handingOver(handover, .ask)
         case (.releasing(_, let thenStopped), .lockReleased(let outcome)):
-            hasReleased = outcome.isWritten || outcome == .conflict
+            hasReleasedLock = outcome.isWritten || outcome == .conflict
             phase = thenStopped ? .publishing : .released
         case (.stopped, .lockReleased): phase = .publishing
         case (.publishing, .memberPublished): phase = .ended(.stopped)
@@ -188,8 +188,8 @@ package struct Shutdown: Sendable, Hashable {
 
     private mutating func handleCheckpoint(_ checkpoint: ShutdownCheckpoint, _ now: Moment) {
         guard isLeader, purpose != .becomingStandby(isArchiving: true), let cluster else { return }
-        let handover = Handover(me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, since: now)
-        phase = .handingOver(handover, handover.candidates.isEmpty ? .report(then: nil) : .ask)
+        let handover = Handover(me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, shutDownSince: now)
+        phase = .handingOver(handover, handover.candidates.isEmpty ? .writePosition(then: nil) : .ask)
     }
 
     /// Returns the LSN to publish. A cluster that becomes a standby cluster continues from the checkpoint itself.
@@ -201,10 +201,10 @@ package struct Shutdown: Sendable, Hashable {
         switch handover.evaluate(peers, at: now) {
         case .release: phase = .releasing(position: position(handover.checkpoint), thenStopped: false)
         // After one second of waiting, the LSN of the last WAL record is written to the DCS for the other members.
-        case .retry(let pause) where !hasReported && now - handover.since >= .seconds(1):
-            phase = .handingOver(handover, .report(then: pause))
+        case .retry(let pause) where !hasWrittenPosition && now - handover.shutDownSince >= .seconds(1):
+            phase = .handingOver(handover, .writePosition(then: pause))
         case .retry(let pause): phase = .handingOver(handover, .wait(pause))
-        case .noCandidates: phase = .handingOver(handover, .report(then: nil))
+        case .noCandidates: phase = .handingOver(handover, .writePosition(then: nil))
         }
     }
 
@@ -214,7 +214,7 @@ package struct Shutdown: Sendable, Hashable {
         } else if case .publishing = phase {
             return
         } else {
-            let releases = isLeader && !hasReleased && purpose == .handingOver
+            let releases = isLeader && !hasReleasedLock && purpose == .handingOver
             phase = releases ? .stopped(checkpoint?.lastPosition) : .publishing
         }
     }

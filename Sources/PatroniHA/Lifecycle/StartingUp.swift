@@ -14,19 +14,19 @@ enum StartingUp {
                 "another-leader",
                 "A standby may need the leader's WAL to come up at all, so it must ask the right one (HA-152)."
             ) { situation in
-                let wanted = UpstreamTimelineCheck.initialTarget(Following.target(situation), situation)
-                guard !situation.holdsLeaderLock, situation.leader != nil, situation.memory.role != .primary,
-                    let target = situation.memory.target, target != wanted
+                let desired = UpstreamTimelineCheck.initialTarget(Following.target(situation), situation)
+                guard !situation.holdsLeaderLock, situation.leader != nil, situation.ruleState.role != .primary,
+                    let target = situation.ruleState.configuredUpstream, target != desired
                 else { return nil }
-                return .act(.begin(.follow(wanted, restart: true)), because: .changingUpstream(wanted))
+                return .act(.begin(.follow(desired, restart: true)), because: .changingUpstream(desired))
             },
             Rule("follower", "A standby may take its time; crash recovery of a large one is slow (HA-152).") { situation in
-                situation.holdsLeaderLock ? nil : situation.memory.role == .primary ? nil : .settled(.starting, again: .seconds(1))
+                situation.holdsLeaderLock ? nil : situation.ruleState.role == .primary ? nil : .settled(.starting, again: .seconds(1))
             },
             Rule("primary-without-key", "Another member leads: this one must not come up as a primary (HA-149).") {
                 situation in
                 guard !situation.holdsLeaderLock, situation.leader != nil else { return nil }
-                return .act(.begin(.demote(.immediateWithoutLock)), because: .stoppedStartLostLock)
+                return .act(.begin(.demote(.immediateWithoutLock)), because: .stoppedAfterLockLostDuringStart)
             },
             Rule("in-time", "Crash recovery is usually quicker than a failover (HA-148).") { situation in
                 let left = remainingStartTime(situation)
@@ -34,14 +34,14 @@ enum StartingUp {
             },
             Rule("give-way", "Too slow, and a standby can take over (HA-150).") { situation in
                 guard situation.holdsLeaderLock else { return .settled(.starting, again: .seconds(1)) }
-                return situation.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedStartTimeout))
+                return situation.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout))
             },
             Rule("nobody-else", "Too slow, but the only one (HA-353).") { _ in
-                .settled(.startTimeoutNoFailover, again: .seconds(1))
+                .settled(.startTimedOutWithoutFailoverCandidate, again: .seconds(1))
             },
         ])
 
     private static func remainingStartTime(_ situation: Situation) -> Duration {
-        situation.settings.primaryStartTimeout - (situation.observation.now - (situation.memory.startingSince ?? situation.observation.now))
+        situation.settings.primaryStartTimeout - (situation.observation.now - (situation.ruleState.startingSince ?? situation.observation.now))
     }
 }

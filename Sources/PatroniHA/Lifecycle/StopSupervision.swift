@@ -16,27 +16,27 @@ package struct StopSupervision: Sendable, Hashable {
     package struct ProcessSnapshot: Sendable, Hashable {
         /// The state in `pg_control`, or nil if the file is currently unreadable.
         package var control: ControlState?
-        package var clients: Int
-        package var senders: [Sender]
+        package var clientCount: Int
+        package var walSenders: [WALSenderProcess]
         /// Some processes are stopped (SIGSTOP), and react to nothing but SIGKILL.
         package var isFrozen: Bool
         /// The WAL file that is being archived.
-        package var archiving: String?
+        package var archivingFile: String?
 
         package init(
-            control: ControlState?, clients: Int = 0, senders: [Sender] = [], isFrozen: Bool = false,
-            archiving: String? = nil
+            control: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [], isFrozen: Bool = false,
+            archivingFile: String? = nil
         ) {
-            self.archiving = archiving
+            self.archivingFile = archivingFile
             self.control = control
-            self.clients = clients
-            self.senders = senders
+            self.clientCount = clientCount
+            self.walSenders = walSenders
             self.isFrozen = isFrozen
         }
     }
 
     /// A WAL sender process.
-    package struct Sender: Sendable, Hashable {
+    package struct WALSenderProcess: Sendable, Hashable {
         package var pid: Int32
         /// The LSN that has been sent, according to the process title.
         package var position: LSN?
@@ -76,7 +76,7 @@ package struct StopSupervision: Sendable, Hashable {
     package static let archiveTimeout: Duration = .seconds(60)
 
     /// When the shutdown was requested.
-    package var since: Moment
+    package var requestedAt: Moment
     /// The value of `primary_stop_timeout`, if it applies (HA-147).
     package var stopTimeout: Duration?
     /// How long to wait for clients that ignore a fast shutdown, which is `ttl`.
@@ -101,13 +101,13 @@ package struct StopSupervision: Sendable, Hashable {
     }
 
     /// - Parameter isPrimary: If false, `primary_stop_timeout` does not apply.
-    package init(_ mode: StopMode, since: Moment, settings: ClusterSettings, isPrimary: Bool) {
-        self.since = since
+    package init(_ mode: StopMode, requestedAt: Moment, settings: ClusterSettings, isPrimary: Bool) {
+        self.requestedAt = requestedAt
         stopTimeout = isPrimary ? settings.effectiveStopTimeout : nil
         clientTimeout = settings.ttl
         overallTimeout = max(settings.primaryStartTimeout, .seconds(60))
-        immediateSince = mode == .immediate ? since : nil
-        quietSince = since
+        immediateSince = mode == .immediate ? requestedAt : nil
+        quietSince = requestedAt
     }
 
     /// Returns the next step for a snapshot. The caller must perform it immediately, because the next call assumes that
@@ -124,7 +124,7 @@ package struct StopSupervision: Sendable, Hashable {
             return cause == .frozen ? .kill(cause) : .stopImmediately(cause)
         }
         // The shutdown checkpoint is being written, and its duration depends on the disk.
-        if snapshot.clients > 0 || snapshot.control == .shuttingDown { return .wait }
+        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown { return .wait }
         let stuck = stuckSenders(snapshot, now).filter { pid in
             senders[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
         }
@@ -133,12 +133,12 @@ package struct StopSupervision: Sendable, Hashable {
     }
 
     private func escalationCause(_ snapshot: ProcessSnapshot, _ now: Moment) -> Cause? {
-        let taken = now - since
+        let taken = now - requestedAt
         if let stopTimeout, taken >= stopTimeout { return .stopTimeout }
         if snapshot.isFrozen, taken >= Self.stallTimeout { return .frozen }
-        if snapshot.clients > 0, taken >= clientTimeout { return .clients }
+        if snapshot.clientCount > 0, taken >= clientTimeout { return .clients }
         // `pg_control` shows "shut down", so an immediate shutdown loses nothing.
-        if isShutDown, snapshot.clients == 0, snapshot.senders.isEmpty, let archiving,
+        if isShutDown, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let archiving,
             now - archiving.since >= Self.archiveTimeout
         {
             return .archive
@@ -148,13 +148,13 @@ package struct StopSupervision: Sendable, Hashable {
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
         let isShutDown = snapshot.control.map { !$0.isUnclean } ?? self.isShutDown
-        if snapshot.clients > 0 || snapshot.control == .shuttingDown || isShutDown != self.isShutDown { quietSince = now }
+        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown || isShutDown != self.isShutDown { quietSince = now }
         self.isShutDown = isShutDown
         // The timer restarts for each file, so an archiver that makes progress is never interrupted.
-        if archiving?.file != snapshot.archiving { archiving = snapshot.archiving.map { Archiving(file: $0, since: now) } }
+        if archiving?.file != snapshot.archivingFile { archiving = snapshot.archivingFile.map { Archiving(file: $0, since: now) } }
         let known = senders
         senders = [:]
-        for sender in snapshot.senders {
+        for sender in snapshot.walSenders {
             let last = known[sender.pid]
             let hasMoved = last == nil || last?.position != sender.position
             senders[sender.pid] = Progress(

@@ -27,7 +27,7 @@ enum UpstreamTimelineCheck {
             return .act(.begin(.checkDivergence(from: .member(leader))), because: .comparing(with: .member(leader)))
         },
         Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { situation in
-            guard isNeeded(situation), case .unknown(let why) = situation.memory.divergence,
+            guard isNeeded(situation), case .unknown(let why) = situation.ruleState.divergence,
                 Following.target(situation) == situation.leader.map(FollowTarget.member)
             else { return nil }
             return .settled(.divergenceUnknown(why))
@@ -38,7 +38,7 @@ enum UpstreamTimelineCheck {
     /// overwritten.
     static func blocksUpstreamChange(_ situation: Situation) -> Bool {
         guard isNeeded(situation) else { return false }
-        return switch situation.memory.divergence {
+        return switch situation.ruleState.divergence {
         case .diverged, .rewindFailed, .needsReinit: true
         case .unchecked, .none, .unknown: false
         }
@@ -47,7 +47,7 @@ enum UpstreamTimelineCheck {
     /// Whether the timelines must be compared. Timeline 1 never needs it, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
         guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
-            let own = situation.running?.timeline, own > Timeline(1), Following.target(situation) != .nobody,
+            let own = situation.runningServer?.timeline, own > Timeline(1), Following.target(situation) != .nobody,
             let leader = situation.cluster?.leaderMember
         else { return false }
         guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
@@ -55,7 +55,7 @@ enum UpstreamTimelineCheck {
     }
 
     private static func wasStreamedFromCreator(_ own: Timeline, _ situation: Situation) -> Bool {
-        guard let streamed = situation.memory.lastStreamed, streamed.timeline == own else { return false }
+        guard let streamed = situation.ruleState.lastStreamed, streamed.timeline == own else { return false }
         let creator = situation.cluster?.history?.rows.first { $0.timeline.next == own }?.newLeader
         return creator == nil || creator == streamed.leader
     }
@@ -63,6 +63,6 @@ enum UpstreamTimelineCheck {
     /// Returns the upstream for a server that is about to start. A former primary has all the WAL that it needs to
     /// accept read-only connections, but a replica or a new clone might not.
     static func initialTarget(_ target: FollowTarget, _ situation: Situation) -> FollowTarget {
-        situation.memory.ownTimeline != nil && situation.memory.divergence != .none && !situation.isStandbyCluster ? .nobody : target
+        situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster ? .nobody : target
     }
 }

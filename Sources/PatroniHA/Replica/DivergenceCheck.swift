@@ -4,7 +4,7 @@
 import PatroniClusterModel
 
 /// The end of the local WAL, as used for the divergence check (HA-235).
-package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
+package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
     /// A running or stopped replica that has replayed up to this LSN.
     case standby(Timeline, replayed: LSN)
     /// A cleanly stopped primary whose last checkpoint starts at this LSN.
@@ -55,7 +55,7 @@ package enum DivergenceVerdict: Sendable, Hashable {
     case diverged(because: String)
     /// Two members were promoted to timelines with the same ID. Neither pg_rewind nor a WAL sender detects the
     /// difference, so the member must be reinitialized.
-    case forked(because: String)
+    case conflictingTimeline(because: String)
     /// The former primary has diverged unless its last record ends exactly at this LSN.
     case dependsOnCheckpointEnd(switchpoint: LSN)
     case unknown(String)
@@ -89,7 +89,7 @@ package enum DivergenceCheck {
     /// this server, or nil if the file is missing. `leaderEnd` is the leader's WAL end, queried after the local
     /// position was read.
     package static func evaluate(
-        _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
+        _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
     ) -> DivergenceVerdict {
         let own = local.timeline
@@ -98,7 +98,7 @@ package enum DivergenceCheck {
         }
         if own == leaderTimeline {
             return forkEvidence(of: local, history: history, ownHistory: ownHistory, leaderEnd: leaderEnd)
-                .map { .forked(because: $0) } ?? .notDiverged
+                .map { .conflictingTimeline(because: $0) } ?? .notDiverged
         }
         guard let history, !history.rows.isEmpty else {
             return .unknown("the leader has no history of its timeline \(leaderTimeline)")
@@ -125,7 +125,7 @@ package enum DivergenceCheck {
     /// pg_rewind would start there, so its bytes are worth comparing. The parameters are those of
     /// ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
     package static func lastCommonRange(
-        _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
+        _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
     ) -> TimelineRange? {
         let end =
@@ -148,7 +148,7 @@ package enum DivergenceCheck {
     /// than its control data, and it follows them as soon as it starts. Returns nil if they are not part of the
     /// leader's history.
     package static func unreplayedRanges(
-        after local: LocalPosition, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
+        after local: LocalWALEnd, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
         history: TimelineHistory?
     ) -> [TimelineRange]? {
         let theirs = history.ranges(until: leaderTimeline, end: LSN(.max))
@@ -173,15 +173,15 @@ package enum DivergenceCheck {
         _ verdict: DivergenceVerdict, bytes: WALComparison, of part: TimelineRange
     ) -> DivergenceVerdict {
         guard case .different(let place) = bytes else { return verdict }
-        if case .forked = verdict { return verdict }
-        return .forked(
+        if case .conflictingTimeline = verdict { return verdict }
+        return .conflictingTimeline(
             because: "our timeline \(part.timeline) is another one than the leader's: the WAL differs at \(place)")
     }
 
     /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
     /// there is none. Members in different network partitions can assign the same ID to their promotions.
     private static func forkEvidence(
-        of local: LocalPosition, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
+        of local: LocalWALEnd, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
         let own = local.timeline
         if let history, let ownHistory, let difference = difference(ownHistory, history, before: own) {

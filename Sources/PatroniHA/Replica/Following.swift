@@ -6,7 +6,7 @@ import PatroniClusterModel
 enum Following {
     static let table = RuleTable(
         "following", "Another member holds the leader key, and PostgreSQL answers.",
-        when: { $0.leader != nil && !$0.holdsLeaderLock && $0.running != nil },
+        when: { $0.leader != nil && !$0.holdsLeaderLock && $0.runningServer != nil },
         [
             Rule("paused-primary", "In maintenance mode a second primary is the operator's business (HA-171).") { situation in
                 situation.isPrimary && situation.isPaused ? .settled(.primaryWithoutLockWhilePaused) : nil
@@ -22,7 +22,7 @@ enum Following {
             },
             Rule("step-down", "Another member is the standby leader now; callbacks and clients must hear of it.") {
                 situation in
-                situation.memory.role == .standbyLeader ? .act(.announce(.replica), because: .noLongerStandbyLeader) : nil
+                situation.ruleState.role == .standbyLeader ? .act(.announceRole(.replica), because: .noLongerStandbyLeader) : nil
             },
             Rule(
                 "leader-without-address",
@@ -34,7 +34,7 @@ enum Following {
                 return .settled(situation.isStandbyCluster ? .followingOldStandbyLeader : .following(leader: leader))
             },
             Rule("ask-whom", "Are the recovery settings in force the right ones (HA-254)?") { situation in
-                situation.facts.upstream == nil ? .ask(.upstream(target(situation))) : nil
+                situation.facts.upstream == nil ? .fetch(.upstream(target(situation))) : nil
             },
         ] + UpstreamTimelineCheck.rules + [
             Rule(
@@ -55,9 +55,9 @@ enum Following {
                 guard !situation.isPaused, !situation.isStandbyCluster, let leader = situation.cluster?.leaderMember,
                     leader.role == .primary, leader.connectionURL != nil, !situation.observation.missingSlots.isEmpty,
                     // Slots are not copied while the leader is in failsafe mode (HA-219).
-                    situation.promisedTo == nil,
+                    situation.promisedLeader == nil,
                     isStreamingTheLeadersTimeline(situation),
-                    !situation.isWithin(situation.settings.ttl, of: situation.memory.slotsCopiedAt)
+                    !situation.isWithin(situation.settings.ttl, of: situation.ruleState.slotsCopiedAt)
                 else { return nil }
                 let names = situation.observation.missingSlots
                 return .act(.begin(.copySlots(names, from: leader.name)), because: .copyingSlots(names))
@@ -78,7 +78,7 @@ enum Following {
                 "clone-without-log",
                 "The leader has removed what comes next in our WAL, and the operator allows throwing the data away where nothing else leads back."
             ) { situation in
-                guard case .walRemoved(let why) = situation.observation.streamObstacle, !situation.isPaused,
+                guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,
                     !situation.isStandbyCluster, let leader = situation.leader, target(situation) == .member(leader),
                     Rejoining.isLeaderReady(situation), !isRestoringFromArchive(situation),
                     situation.settings.removeDataDirectoryOnRewindFailure
@@ -88,7 +88,7 @@ enum Following {
                 return .act(.begin(.reinitialize(from: source)), because: .reinitializingMissingWAL(why))
             },
             Rule("not-streaming", "Upstream sends nothing: only this agent can tell the operator why.") { situation in
-                guard let obstacle = situation.observation.streamObstacle, let leader = situation.leader, !isRestoringFromArchive(situation)
+                guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader, !isRestoringFromArchive(situation)
                 else { return nil }
                 return .settled(.notStreaming(leader: leader, obstacle))
             },
@@ -103,10 +103,10 @@ enum Following {
 
     /// Whether the replica is restoring from the archive the WAL that its upstream has removed.
     static func isRestoringFromArchive(_ situation: Situation) -> Bool {
-        guard case .walRemoved = situation.observation.streamObstacle, let running = situation.running,
+        guard case .walRemoved = situation.observation.streamingObstacle, let running = situation.runningServer,
             running.standby?.replicationState == "in archive recovery"
         else { return false }
-        return situation.memory.earlierPosition.map { $0 < running.position } ?? true
+        return situation.ruleState.earlierPosition.map { $0 < running.position } ?? true
     }
 
     static func whenNotPaused(_ rule: Rule) -> Rule {
@@ -116,12 +116,12 @@ enum Following {
     /// Whether the replica was recently pointed at this upstream. If something overrides the setting, retrying
     /// immediately would restart PostgreSQL in a loop.
     static func wasRecentlyRetargeted(_ situation: Situation) -> Bool {
-        situation.memory.target == target(situation) && situation.isWithin(situation.settings.loopWait, of: situation.memory.retargetedAt)
+        situation.ruleState.configuredUpstream == target(situation) && situation.isWithin(situation.settings.loopWait, of: situation.ruleState.upstreamChangedAt)
     }
 
     /// Whether PostgreSQL is running as a replica and has a server to stream from.
     static func shouldStream(_ situation: Situation) -> Bool {
-        guard situation.running?.standby != nil else { return false }
+        guard situation.runningServer?.standby != nil else { return false }
         switch target(situation) {
         case .nobody: return false
         case .member: return true
@@ -130,10 +130,10 @@ enum Following {
     }
 
     private static func isStreamingTheLeadersTimeline(_ situation: Situation) -> Bool {
-        guard situation.running?.isStreaming == true, !UpstreamTimelineCheck.blocksUpstreamChange(situation) else {
+        guard situation.runningServer?.isStreaming == true, !UpstreamTimelineCheck.blocksUpstreamChange(situation) else {
             return false
         }
-        guard let theirs = situation.cluster?.leaderMember?.timeline, let own = situation.running?.timeline else { return true }
+        guard let theirs = situation.cluster?.leaderMember?.timeline, let own = situation.runningServer?.timeline else { return true }
         return own >= theirs
     }
 
@@ -152,10 +152,10 @@ enum Following {
         if situation.observation.tags.isArchiveOnly { return .nobody }
         if situation.isStandbyCluster, situation.holdsLeaderLock || situation.isUnlocked && !situation.isPaused { return .remote }
         guard let leader = situation.leader, leader != situation.me, !situation.hasSealed(against: leader) else { return .nobody }
-        if let wanted = situation.observation.tags.upstream, wanted != situation.me,
-            situation.cluster?.member(wanted)?.connectionURL != nil
+        if let desired = situation.observation.tags.upstream, desired != situation.me,
+            situation.cluster?.member(desired)?.connectionURL != nil
         {
-            return .member(wanted)
+            return .member(desired)
         }
         return .member(leader)
     }

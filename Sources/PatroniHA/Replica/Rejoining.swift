@@ -24,7 +24,7 @@ enum Rejoining {
     ) {
         situation in
         guard let leader = leaderToCompare(situation)?.member, !isLeaderReady(situation),
-            situation.isWithin(situation.settings.loopWait, of: situation.memory.stoppedSince)
+            situation.isWithin(situation.settings.loopWait, of: situation.ruleState.stoppedSince)
         else { return nil }
         return .settled(.waitingForLeaderToPromote(leader), again: .milliseconds(200))
     }
@@ -40,23 +40,23 @@ enum Rejoining {
         "rewind-checkpoint",
         "pg_rewind reads the leader's timeline from its checkpoint, which must come first (HA-239)."
     ) { situation in
-        guard situation.memory.divergence == .diverged, canRewind(situation), !situation.isStandbyCluster,
+        guard situation.ruleState.divergence == .diverged, canRewind(situation), !situation.isStandbyCluster,
             let leader = situation.cluster?.leaderMember, leader.awaitsCheckpoint
         else { return nil }
-        return .settled(.waitingForCheckpoint(leader.name), again: .milliseconds(500))
+        return .settled(.waitingForCheckpointBeforeRewind(leader.name), again: .milliseconds(500))
     }
 
     private static let rewindLater = Rule(
         "rewind-later", "The last attempt could not begin or was called off: not again at once (HA-246)."
     ) { situation in
-        guard situation.memory.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation),
-            situation.isWithin(situation.settings.loopWait, of: situation.memory.rewindPostponedAt)
+        guard situation.ruleState.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation),
+            situation.isWithin(situation.settings.loopWait, of: situation.ruleState.rewindPostponedAt)
         else { return nil }
         return .settled(.rewindPostponed(leader), again: .seconds(1))
     }
 
     private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") { situation in
-        guard situation.memory.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation) else {
+        guard situation.ruleState.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation) else {
             return nil
         }
         return .act(.begin(.rewind(from: leader)), because: .rewinding(leader))
@@ -76,7 +76,7 @@ enum Rejoining {
         "clone-after-failed-rewind", "The operator allows throwing the data away when a rewind fails (HA-245)."
     ) {
         situation in
-        guard case .rewindFailed = situation.memory.divergence, leaderToCompare(situation) != nil,
+        guard case .rewindFailed = situation.ruleState.divergence, leaderToCompare(situation) != nil,
             situation.settings.removeDataDirectoryOnRewindFailure || situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
         return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
@@ -86,7 +86,7 @@ enum Rejoining {
         "clone-diverged", "Nothing to rewind with, but the operator allows throwing the data away (HA-247)."
     ) {
         situation in
-        guard situation.memory.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
+        guard situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
             leaderToCompare(situation) != nil, situation.leader != nil, situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
         return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
@@ -123,12 +123,12 @@ enum Rejoining {
     /// Whether to compare timelines now. An inconclusive comparison is repeated after a delay. A replica that is still
     /// not streaming after `ttl` is compared again, because the leader might have changed state since.
     static func needsComparison(_ situation: Situation) -> Bool {
-        switch situation.memory.divergence {
+        switch situation.ruleState.divergence {
         case .unchecked: true
-        case .unknown: !situation.isWithin(retryDelay(situation), of: situation.memory.comparedAt)
+        case .unknown: !situation.isWithin(retryDelay(situation), of: situation.ruleState.divergenceCheckedAt)
         // A later leader might have the same history as this member.
-        case .needsReinit: !situation.isWithin(situation.settings.ttl, of: situation.memory.comparedAt)
-        case .none: Following.shouldStream(situation) && !situation.isWithin(situation.settings.ttl, of: situation.memory.comparedAt)
+        case .needsReinit: !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
+        case .none: Following.shouldStream(situation) && !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
         case .diverged, .rewindFailed: false
         }
     }
@@ -136,7 +136,7 @@ enum Rejoining {
     /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,
     /// because the remote primary can be unreachable for long and waiting costs nothing.
     private static func retryDelay(_ situation: Situation) -> Duration {
-        situation.isStandbyCluster && situation.running != nil ? situation.settings.ttl : situation.settings.loopWait
+        situation.isStandbyCluster && situation.runningServer != nil ? situation.settings.ttl : situation.settings.loopWait
     }
 
     /// Whether the leader reports that it is a running primary. The remote primary of a standby cluster has no member
@@ -149,15 +149,15 @@ enum Rejoining {
 
     /// Whether only a reinitialization can return this member to the leader's history.
     private static func needsCloning(_ situation: Situation) -> Bool {
-        if case .rewindFailed = situation.memory.divergence { return true }
-        return situation.memory.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil
+        if case .rewindFailed = situation.ruleState.divergence { return true }
+        return situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil
     }
 
     private static func timelineConflict(_ situation: Situation) -> String? {
-        if case .needsReinit(let why) = situation.memory.divergence { why } else { nil }
+        if case .needsReinit(let why) = situation.ruleState.divergence { why } else { nil }
     }
 
     private static func canRewind(_ situation: Situation) -> Bool {
-        situation.settings.usePgRewind && situation.control?.allowsRewind == true
+        situation.settings.usePgRewind && situation.controlData?.allowsRewind == true
     }
 }

@@ -16,12 +16,12 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package private(set) var leader: MemberName?
     private var lastHeartbeatAt = Moment(nanoseconds: 0)
     /// The stamp of the list that the leader's last heartbeat carried.
-    private var lastHeartbeatStamp: KeyVersion?
+    private var lastHeartbeatListVersion: KeyVersion?
     private var probeResult = ProbeResult.notProbed
     private var silenceTimeout = Heartbeat.promiseDuration
     /// Whether the leader's fencer terminates PostgreSQL when the promises expire, so that the server is down by then
     /// even if only the agent died.
-    private var isFenced = false
+    private var isLeaderFenced = false
     /// When the longest promise to this leader expires. Lowering `sealed_failover_silence` does not shorten it.
     private var promisedUntil = Moment(nanoseconds: 0)
 
@@ -30,16 +30,16 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package mutating func recordHeartbeat(
         from leader: MemberName, on stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
     ) {
-        let end = now + settings.heartbeatPromise
+        let end = now + settings.heartbeatPromiseDuration
         promisedUntil = leader == self.leader ? max(promisedUntil, end) : end
-        (self.leader, lastHeartbeatAt, lastHeartbeatStamp, probeResult) = (leader, now, stamp, .notProbed)
-        (silenceTimeout, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
+        (self.leader, lastHeartbeatAt, lastHeartbeatListVersion, probeResult) = (leader, now, stamp, .notProbed)
+        (silenceTimeout, isLeaderFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
     }
 
     /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
         guard now - lastHeartbeatAt >= Heartbeat.promiseDuration / 2, probeResult != .alive(askAgain: nil) else { return }
-        let awaitsFencer = isFenced && now - lastHeartbeatAt < silenceTimeout + Heartbeat.promiseDuration
+        let awaitsFencer = isLeaderFenced && now - lastHeartbeatAt < silenceTimeout + Heartbeat.promiseDuration
         probeResult = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
 
@@ -75,10 +75,10 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     /// current version. If the list has changed since the last heartbeat, the leader was alive until then and might no
     /// longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil && lastHeartbeatStamp != nil
-            && list.stamp == lastHeartbeatStamp
+        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil && lastHeartbeatListVersion != nil
+            && list.qualifiedVersion == lastHeartbeatListVersion
     }
 
     /// The next time at which the result of ``unreachableLeader(at:)`` can change without a new event.
-    package var nextChange: Moment? { leader.map { _ in lastHeartbeatAt + silenceTimeout } }
+    package var nextReachabilityChange: Moment? { leader.map { _ in lastHeartbeatAt + silenceTimeout } }
 }

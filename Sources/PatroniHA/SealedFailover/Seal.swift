@@ -20,7 +20,7 @@ package struct Seal: Sendable, Hashable, Codable {
 
     /// Whether the seal still applies. No member can take over on a version that has been replaced.
     package func applies(to cluster: Cluster) -> Bool {
-        cluster.sync.version == version || cluster.successors.stamp == version
+        cluster.sync.version == version || cluster.successors.qualifiedVersion == version
     }
 
     // MARK: Persistence

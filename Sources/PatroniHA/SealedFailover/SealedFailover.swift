@@ -22,8 +22,8 @@ enum SealedFailover {
         when: applies, outcome + sealing + eligibility + asynchronousRules + synchronousRules)
 
     private static func applies(_ situation: Situation) -> Bool {
-        guard let cluster = situation.cluster, let leader = situation.leader, !situation.holdsLeaderLock || situation.facts.acquisition != nil,
-            situation.job == nil, situation.running?.standby != nil
+        guard let cluster = situation.cluster, let leader = situation.leader, !situation.holdsLeaderLock || situation.facts.lockAcquisition != nil,
+            situation.job == nil, situation.runningServer?.standby != nil
         else { return false }
         // A restored list can name replicas that lack acknowledged commits.
         guard situation.observation.rollback == nil else { return false }
@@ -53,14 +53,14 @@ enum SealedFailover {
     /// Rules for the result of the takeover request.
     private static let outcome: [Rule] = [
         Rule("won", "The list and the leader key are ours: become what they say.") { situation in
-            situation.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
+            situation.facts.lockAcquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
-            guard case .unknown(let failure)? = situation.facts.acquisition else { return nil }
+            guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
         Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { situation in
-            situation.facts.acquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
+            situation.facts.lockAcquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
         },
         Rule("half-taken", "/sync names us already; this store changes the leader key after it, and that is to come.") {
             situation in
@@ -96,7 +96,7 @@ enum SealedFailover {
             guard !situation.isSealed, !unconfirmed.isEmpty, situation.facts.membersReachingLeader == nil, let leader = situation.leader else {
                 return nil
             }
-            return .ask(.leaderReachability(leader, unconfirmed))
+            return .fetch(.leaderReachability(leader, unconfirmed))
         },
         Rule("heard-by-another", "The leader lives, and it is our way to it that is broken.") { situation in
             guard !situation.isSealed, let leader = situation.leader, let other = situation.facts.membersReachingLeader?.first else { return nil }
@@ -107,7 +107,7 @@ enum SealedFailover {
             return .settled(.leaderUnreachable(leader), again: .milliseconds(500))
         },
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
-            guard !situation.isSealed, let leader = situation.leader, let stamp = situation.takeoverList?.stamp else { return nil }
+            guard !situation.isSealed, let leader = situation.leader, let stamp = situation.takeoverList?.qualifiedVersion else { return nil }
             let seal = Seal(leader: leader, version: stamp)
             // The next observation shows the final LSN.
             return situation.hasPerformed(.seal(seal))
@@ -133,7 +133,7 @@ enum SealedFailover {
             situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
         },
         Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
-            guard let until = situation.memory.raceBackoffUntil, situation.observation.now < until else { return nil }
+            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else { return nil }
             return .settled(.backingOff, again: min(.seconds(1), until - situation.observation.now))
         },
         Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
@@ -217,6 +217,6 @@ extension Situation {
     /// Whether this member has sealed against the leader on the current version of the active takeover list.
     var isSealed: Bool {
         guard let seal = observation.sealing.seal else { return false }
-        return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.stamp
+        return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.qualifiedVersion
     }
 }

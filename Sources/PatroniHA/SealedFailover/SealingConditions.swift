@@ -17,11 +17,11 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
     /// These members run Patroni, an older version of patroni-swift, or PostgreSQL before 13.
     case unsupportedMembers([MemberName])
     /// These synchronous standbys do not accept the leader's heartbeats, and the others are too few.
-    case heartbeatsFail([MemberName])
+    case heartbeatsFailing([MemberName])
 
     /// Whether the obstacle is an empty takeover list. The leader still sends heartbeats then, because a standby must
     /// respond to them before it is listed.
-    package var isEmptyList: Bool { [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self) }
+    package var isEmptyTakeoverList: Bool { [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self) }
 
     package var description: String {
         switch self {
@@ -32,7 +32,7 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
         case .noSynchronousStandby: "no standby is synchronous at the moment"
         case .noSuccessor: "no standby that may lead answers the leader's heartbeats at the moment"
         case .leaderWithoutFencer: "the leader has no fencer"
-        case .heartbeatsFail(let names):
+        case .heartbeatsFailing(let names):
             "the leader's heartbeats are refused by, or do not reach, \(names.map(\.text).joined(separator: ", ")) (see the leader's log)"
         case .unsupportedMembers(let names):
             "\(names.map(\.text).joined(separator: ", ")) can't take part (another program, an older version, or PostgreSQL before 13)"
@@ -57,7 +57,7 @@ extension Cluster {
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
         // A takeover needs quorum + 1 seals, and the leader allows sealing only while all but `quorum` standbys respond.
         let needed = max(sync.quorum + 1, sync.standbys.count - sync.quorum)
-        return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFail(failing)
+        return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFailing(failing)
     }
 
     package func sealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
@@ -69,6 +69,6 @@ extension Cluster {
         if !others.isEmpty { return .unsupportedMembers(others) }
         if settings.isSynchronous { return sync.standbys.isEmpty ? .noSynchronousStandby : nil }
         if !successors.standbys.isEmpty { return nil }
-        return leaderMember?.guards?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noSuccessor
+        return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noSuccessor
     }
 }

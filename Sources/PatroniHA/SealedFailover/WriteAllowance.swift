@@ -17,7 +17,7 @@ import PatroniSupport
 /// later.
 package struct WriteAllowance: Sendable, Hashable {
     /// Whether standbys might have received this member's heartbeats, and can therefore seal when the heartbeats stop.
-    private enum Exposure: Sendable, Hashable {
+    private enum TakeoverRisk: Sendable, Hashable {
         /// The agent has just started, and has not read the list yet.
         case unknown
         case none
@@ -26,11 +26,11 @@ package struct WriteAllowance: Sendable, Hashable {
         case since(Moment)
     }
 
-    private var exposure = Exposure.unknown
+    private var takeoverRisk = TakeoverRisk.unknown
     /// The list as last read or written.
     package private(set) var list: TakeoverList
     /// When the response to this member's last write arrived. A read that started earlier might not include the write.
-    private var wroteAt = Moment(nanoseconds: 0)
+    private var lastWriteConfirmedAt = Moment(nanoseconds: 0)
     /// When the list was found missing although this member did not remove it. Only a new leader can have removed it.
     private var missingSince: Moment?
     /// The expiry of each promise, by normalized member name.
@@ -46,8 +46,8 @@ package struct WriteAllowance: Sendable, Hashable {
     package init(_ key: TakeoverList.Key) { list = key == .sync ? TakeoverList(.none) : .noSuccessors }
 
     /// Whether another member could take over before the lease expires.
-    package var isExposed: Bool {
-        switch exposure {
+    package var isEarlyTakeoverPossible: Bool {
+        switch takeoverRisk {
         case .none, .unknown: false
         case .inherited, .since: true
         }
@@ -55,7 +55,7 @@ package struct WriteAllowance: Sendable, Hashable {
 
     /// Whether another member has replaced a list that this member's heartbeats carried.
     package func isReplaced(_ me: MemberName) -> Bool {
-        isExposed && list.leader != nil && !list.isLed(by: me)
+        isEarlyTakeoverPossible && list.leader != nil && !list.isLed(by: me)
     }
 
     // MARK: List updates
@@ -65,12 +65,12 @@ package struct WriteAllowance: Sendable, Hashable {
     package mutating func observe(
         _ list: TakeoverList, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool, mayInherit: Bool
     ) {
-        guard requestedAt >= wroteAt else { return }
+        guard requestedAt >= lastWriteConfirmedAt else { return }
         let isOurs = list.isLed(by: me)
-        if exposure == .unknown { exposure = isOurs && mayInherit ? .inherited : .none }
+        if takeoverRisk == .unknown { takeoverRisk = isOurs && mayInherit ? .inherited : .none }
         // The version that the heartbeats carried has been replaced permanently, and this server accepts no writes.
-        if !isOurs, !isPrimary { exposure = .none }
-        missingSince = list.leader == nil && isExposed ? missingSince ?? receivedAt : nil
+        if !isOurs, !isPrimary { takeoverRisk = .none }
+        missingSince = list.leader == nil && isEarlyTakeoverPossible ? missingSince ?? receivedAt : nil
         self.list = list
     }
 
@@ -80,13 +80,13 @@ package struct WriteAllowance: Sendable, Hashable {
         // the version if the value is unchanged.
         guard case .written(let version) = outcome, version == nil || version != list.version else { return }
         list = new.with(version)
-        (exposure, missingSince, wroteAt) = (.none, nil, now)
+        (takeoverRisk, missingSince, lastWriteConfirmedAt) = (.none, nil, now)
     }
 
     /// Records that this member held the leader lock. A successor takes the lock before it can remove the list, so
     /// holding the lock after the list disappeared proves that there was no takeover.
     package mutating func recordLockHeld(at requestedAt: Moment) {
-        if let missingSince, requestedAt > missingSince { (exposure, self.missingSince) = (.none, nil) }
+        if let missingSince, requestedAt > missingSince { (takeoverRisk, self.missingSince) = (.none, nil) }
     }
 
     // MARK: Heartbeats
@@ -97,11 +97,11 @@ package struct WriteAllowance: Sendable, Hashable {
     /// Starts a round of heartbeats and returns the stamp that they carry. If it is nil, they only request promises.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
         expectResponses(from: now)
-        guard list.isLed(by: me), let stamp = list.stamp else { return nil }
-        if !isExposed {
+        guard list.isLed(by: me), let stamp = list.qualifiedVersion else { return nil }
+        if !isEarlyTakeoverPossible {
             // Without promises, the allowance would expire immediately and force another write of the list.
             guard let end = quorumExpiry, end > now else { return nil }
-            exposure = .since(now)
+            takeoverRisk = .since(now)
         }
         return stamp
     }
@@ -149,18 +149,18 @@ package struct WriteAllowance: Sendable, Hashable {
     }
 
     /// When too few promises will remain, or nil if there never were enough.
-    private var quorumExpiry: Moment? { lastWithEnough(list.standbys.compactMap(promiseExpiry)) }
+    private var quorumExpiry: Moment? { lastMomentWithEnoughPromises(list.standbys.compactMap(promiseExpiry)) }
 
-    private func lastWithEnough(_ ends: [Moment]) -> Moment? {
+    private func lastMomentWithEnoughPromises(_ ends: [Moment]) -> Moment? {
         let kept = ends.sorted(by: >)
         return requiredPromises > 0 && kept.count >= requiredPromises ? kept[requiredPromises - 1] : nil
     }
 
     /// Returns when writes must stop, or nil if only the lease limits them because no member can take over earlier.
     package func writeDeadline(for me: MemberName) -> Moment? {
-        guard isExposed else { return nil }
+        guard isEarlyTakeoverPossible else { return nil }
         // This member has or might have been replaced, so the promises no longer apply.
-        guard list.isLed(by: me), case .since(let began) = exposure else { return Moment(nanoseconds: 0) }
+        guard list.isLed(by: me), case .since(let began) = takeoverRisk else { return Moment(nanoseconds: 0) }
         if requiredPromises <= 0 { return nil }
         if let revokedBefore, revokedBefore >= began { return quorumExpiry ?? began }
         // No standby can have sealed so soon after the first heartbeat.
@@ -173,8 +173,8 @@ package struct WriteAllowance: Sendable, Hashable {
     /// its promise.
     package func earliestTakeover(from me: MemberName) -> Moment? {
         let limit = writeDeadline(for: me)
-        guard let limit, list.isLed(by: me), case .since = exposure else { return limit }
-        return max(limit, lastWithEnough(list.standbys.compactMap { fullPromises[$0.normalized] }) ?? limit)
+        guard let limit, list.isLed(by: me), case .since = takeoverRisk else { return limit }
+        return max(limit, lastMomentWithEnoughPromises(list.standbys.compactMap { fullPromises[$0.normalized] }) ?? limit)
     }
 
     package enum Step: Sendable, Hashable {
@@ -187,24 +187,24 @@ package struct WriteAllowance: Sendable, Hashable {
 
     package func step(at now: Moment, _ me: MemberName) -> Step {
         guard let end = writeDeadline(for: me) else { return .allowWrites }
-        if now >= end - Heartbeat.margin { return .suspend }
-        return now >= end - reserve ? .rewriteList : .allowWrites
+        if now >= end - Heartbeat.suspensionMargin { return .suspend }
+        return now >= end - listWriteReserve ? .rewriteList : .allowWrites
     }
 
     /// Returns the next time at which the result of ``step(at:_:)`` changes without a new event.
     package func nextStep(after now: Moment, _ me: MemberName) -> Moment? {
         guard let end = writeDeadline(for: me) else { return nil }
-        return [end - reserve, end - Heartbeat.margin].first { $0 > now }
+        return [end - listWriteReserve, end - Heartbeat.suspensionMargin].first { $0 > now }
     }
 
     /// The time reserved for the DCS to respond.
-    private var reserve: Duration { list.silenceTimeout / 2 }
+    private var listWriteReserve: Duration { list.silenceTimeout / 2 }
 
     /// Returns the candidates whose promises last long enough to be listed. An unlisted member needs a more recent
     /// promise than a listed one, so that a slow member does not flap with every heartbeat.
     package func eligibleStandbys(among candidates: [MemberName], at now: Moment) -> [MemberName] {
         candidates.filter { name in
-            promiseExpiry(of: name).map { now < $0 - (list.hasStandby(name) ? reserve : reserve * 1.5) } ?? false
+            promiseExpiry(of: name).map { now < $0 - (list.hasStandby(name) ? listWriteReserve : listWriteReserve * 1.5) } ?? false
         }
     }
 }

@@ -11,7 +11,7 @@ package struct WriteAllowances: Sendable, Hashable {
 
     package init() {}
 
-    package var isExposed: Bool { sync.isExposed || successors.isExposed }
+    package var isEarlyTakeoverPossible: Bool { sync.isEarlyTakeoverPossible || successors.isEarlyTakeoverPossible }
     package func isReplaced(_ me: MemberName) -> Bool { sync.isReplaced(me) || successors.isReplaced(me) }
 
     // MARK: List updates

@@ -17,25 +17,25 @@ package struct ExistingSlot: Sendable, Hashable {
     /// The LSN that the consumer of a logical slot has confirmed.
     package var confirmedLSN: LSN?
     /// The slot holds back vacuum on behalf of its consumer.
-    package var hasTransactionHorizon: Bool
+    package var holdsBackVacuum: Bool
     /// Whether `wal_status` is `lost`, so that the consumer can never resume.
     package var isLost: Bool
     /// The oldest transaction whose catalog rows a logical slot needs.
-    package var catalogHorizon: TransactionID?
+    package var catalogXmin: TransactionID?
 
     package init(
         name: String, kind: Kind = .physical, isActive: Bool = false, restartLSN: LSN? = nil,
         confirmedLSN: LSN? = nil,
-        hasTransactionHorizon: Bool = false, isLost: Bool = false, catalogHorizon: TransactionID? = nil
+        holdsBackVacuum: Bool = false, isLost: Bool = false, catalogXmin: TransactionID? = nil
     ) {
         self.name = name
         self.kind = kind
         self.isActive = isActive
         self.restartLSN = restartLSN
         self.confirmedLSN = confirmedLSN
-        self.hasTransactionHorizon = hasTransactionHorizon
+        self.holdsBackVacuum = holdsBackVacuum
         self.isLost = isLost
-        self.catalogHorizon = catalogHorizon
+        self.catalogXmin = catalogXmin
     }
 }
 
@@ -61,8 +61,8 @@ package enum SlotAction: Sendable, Hashable {
         case unknown = "it belongs to no member and is not listed in slots or ignore_slots"
         case lost = "its WAL is gone"
         case wrongKind = "it is a slot of another kind"
-        case horizon = "it holds back vacuum and is not used here"
-        case noPosition = "it reserves no WAL, so it was not made by this program"
+        case holdsBackVacuum = "it holds back vacuum and is not used here"
+        case reservesNoWAL = "it reserves no WAL, so it was not made by this program"
     }
 }
 
@@ -71,15 +71,15 @@ package enum SlotPlan {
     /// has been promoted (HA-280). `spared` lists unknown slots that ``UnmanagedSlots`` does not allow to be dropped
     /// yet.
     package static func actions(
-        wanted: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
+        desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         isPrimary: Bool = false, spared: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []
         var remaining: [String: ExistingSlot] = [:]
         for slot in existing {
             remaining[slot.name] = slot
-            guard let reason = dropReason(slot, wanted, mayCleanHorizons) else { continue }
-            let isOurs = (wanted.physical[slot.name] != nil || wanted.logical[slot.name] != nil) && reason != .lost
+            guard let reason = dropReason(slot, desired, mayCleanHorizons) else { continue }
+            let isOurs = (desired.physical[slot.name] != nil || desired.logical[slot.name] != nil) && reason != .lost
             if !isOurs, isPaused || ignored.matches(slot, isPrimary: isPrimary) { continue }
             if reason == .unknown, spared.contains(slot.name) { continue }
             // An active slot can't be dropped, so it stays until its consumer disconnects.
@@ -87,19 +87,19 @@ package enum SlotPlan {
             actions.append(.drop(slot.name, because: reason))
             remaining[slot.name] = nil
         }
-        for (name, slot) in wanted.physical.sorted(by: { $0.key < $1.key }) {
+        for (name, slot) in desired.physical.sorted(by: { $0.key < $1.key }) {
             guard let present = remaining[name] else {
                 actions.append(.create(name))
                 continue
             }
             guard case .physical = present.kind, !present.isActive, slot.isExpectedActive != true,
-                !present.hasTransactionHorizon
+                !present.holdsBackVacuum
             else { continue }
             if let position = slot.position, let restart = present.restartLSN, restart < position {
                 actions.append(.advance(name, to: position))
             }
         }
-        for (name, slot) in wanted.logical.sorted(by: { $0.key < $1.key }) {
+        for (name, slot) in desired.logical.sorted(by: { $0.key < $1.key }) {
             if let present = remaining[name] {
                 guard !isPrimary, !present.isActive, present.kind == slot.kind, let position = slot.position,
                     let confirmed = present.confirmedLSN, confirmed < position
@@ -113,9 +113,9 @@ package enum SlotPlan {
     }
 
     /// Returns the logical slots that exist on the primary and that a replica still has to copy (HA-273).
-    package static func missing(_ wanted: DesiredSlots, existing: [ExistingSlot]) -> [String] {
+    package static func missingLogicalSlots(_ desired: DesiredSlots, existing: [ExistingSlot]) -> [String] {
         let names = Set(existing.map(\.name))
-        return wanted.logical.filter { $0.value.position != nil && !names.contains($0.key) }.keys.sorted()
+        return desired.logical.filter { $0.value.position != nil && !names.contains($0.key) }.keys.sorted()
     }
 
     private static func dropReason(
@@ -127,8 +127,8 @@ package enum SlotPlan {
         guard let desired = wanted.physical[slot.name] else { return .unknown }
         guard case .physical = slot.kind else { return .wrongKind }
         if slot.isLost { return .lost }
-        if mayCleanHorizons, desired.isExpectedActive == false, slot.hasTransactionHorizon { return .horizon }
-        if desired.isExpectedActive != true, !slot.hasTransactionHorizon, slot.restartLSN == nil { return .noPosition }
+        if mayCleanHorizons, desired.isExpectedActive == false, slot.holdsBackVacuum { return .holdsBackVacuum }
+        if desired.isExpectedActive != true, !slot.holdsBackVacuum, slot.restartLSN == nil { return .reservesNoWAL }
         return nil
     }
 }
@@ -154,8 +154,8 @@ package struct IgnoredSlots: Sendable, Hashable {
         }
         return matchers.contains { matcher in
             ["name", "type", "database", "plugin"].allSatisfy { key in
-                guard let wanted = matcher[key], !wanted.isFalsy else { return true }
-                return wanted.string == attributes[key]
+                guard let desired = matcher[key], !desired.isFalsy else { return true }
+                return desired.string == attributes[key]
             }
         }
     }

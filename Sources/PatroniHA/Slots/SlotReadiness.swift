@@ -20,22 +20,22 @@ package struct TransactionID: Sendable, Hashable {
 /// slot there has a horizon. Rows that were removed between the copy and that time are also removed on this replica by
 /// replay.
 package struct SlotReadiness: Sendable, Hashable {
-    private var safe: Set<String> = []
+    private var safeSlots: Set<String> = []
     /// The horizon of each logical slot on the primary at the time when this member's physical slot first had one.
-    private var initialHorizons: [String: TransactionID] = [:]
+    private var initialCatalogXmins: [String: TransactionID] = [:]
 
     package init() {}
 
     /// Resets the state of slots that were copied again.
     package mutating func forget(_ names: some Sequence<String>) {
         for name in names {
-            safe.remove(name)
-            initialHorizons[name] = nil
+            safeSlots.remove(name)
+            initialCatalogXmins[name] = nil
         }
     }
 
     /// Returns the slots in `localSlots` that are not yet known to be safe.
-    package func unverified(_ localSlots: some Sequence<String>) -> [String] { localSlots.filter { !safe.contains($0) }.sorted() }
+    package func unverified(_ localSlots: some Sequence<String>) -> [String] { localSlots.filter { !safeSlots.contains($0) }.sorted() }
 
     /// Returns the slots that have just become safe. `ownHorizon` is the horizon of this member's physical slot on the
     /// primary. `primary` and `local` are the horizons of the logical slots on each server.
@@ -45,12 +45,12 @@ package struct SlotReadiness: Sendable, Hashable {
         guard let ownHorizon else { return [] }
         var found: [String] = []
         for name in unverified(local.keys) {
-            guard let needed = local[name], let before = initialHorizons[name] ?? primary[name] else { continue }
-            initialHorizons[name] = before
+            guard let needed = local[name], let before = initialCatalogXmins[name] ?? primary[name] else { continue }
+            initialCatalogXmins[name] = before
             if before.isNewer(than: ownHorizon) || ownHorizon.isNewer(than: needed) { continue }
             found.append(name)
-            safe.insert(name)
-            initialHorizons[name] = nil
+            safeSlots.insert(name)
+            initialCatalogXmins[name] = nil
         }
         return found
     }

@@ -24,7 +24,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     package struct Review: Sendable, Hashable {
         /// The slots that can be dropped now.
-        package var due: Set<String> = []
+        package var droppableSlots: Set<String> = []
         package var warnings: [String] = []
     }
 
@@ -50,30 +50,30 @@ package struct UnmanagedSlots: Sendable, Hashable {
     ///   - slots: The existing slots that `ignore_slots` does not match.
     ///   - grace: How long a consumer has to reconnect after an event.
     package mutating func review(
-        _ slots: [ExistingSlot], wanted: DesiredSlots, on server: Server, grace: Duration, at now: Moment
+        _ slots: [ExistingSlot], desired: DesiredSlots, on server: Server, grace: Duration, at now: Moment
     ) -> Review {
         let isAfterEvent = postmaster != server.postmaster
-        let wantedNames = Set(wanted.physical.keys).union(wanted.logical.keys)
+        let desiredNames = Set(desired.physical.keys).union(desired.logical.keys)
         var review = Review()
         var next: [String: State] = [:]
-        for slot in slots where !wantedNames.contains(slot.name) {
+        for slot in slots where !desiredNames.contains(slot.name) {
             let (old, position) = (states[slot.name], slot.confirmedLSN ?? slot.restartLSN)
             var state = State.kept
             if old == .retired || managed.contains(slot.name) {
                 state = .retired
-                if old == .retired { review.due.insert(slot.name) }
+                if old == .retired { review.droppableSlots.insert(slot.name) }
             } else if !slot.isActive, !slot.isNeededByPostgres(on: server) {
                 if isAfterEvent {
                     state = .idle(since: now, position: position)
                 } else if case .idle(let since, let before)? = old, before == position {
                     state = .idle(since: since, position: before)
-                    if server.isFollower || now - since >= grace { review.due.insert(slot.name) }
+                    if server.isFollower || now - since >= grace { review.droppableSlots.insert(slot.name) }
                 }
             }
             next[slot.name] = state
             if state != old { review.warnings.append(Self.warning(slot, state, server, grace)) }
         }
-        (states, managed, postmaster) = (next, wantedNames, server.postmaster)
+        (states, managed, postmaster) = (next, desiredNames, server.postmaster)
         return review
     }
 

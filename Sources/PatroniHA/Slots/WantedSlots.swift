@@ -64,8 +64,8 @@ package struct DesiredSlots: Sendable, Hashable {
         for member in context.cluster.members where member.name != context.me && !member.tags.isArchiveOnly {
             let isOurs = context.isDownstream(member)
             // A member that cannot be promoted keeps slots only for the replicas that stream from it (HA-266).
-            let isWanted = keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
-            guard isWanted else { continue }
+            let isDesired = keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
+            guard isDesired else { continue }
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
             var position = context.cluster.status.slots?[slot]

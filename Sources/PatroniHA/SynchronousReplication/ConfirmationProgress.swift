@@ -33,7 +33,7 @@ package struct StalledStandbyDetector: Sendable, Hashable {
         entries.contains { $0.catchUpTarget != nil && $0.name == name.normalized }
     }
 
-    mutating func update(_ view: SynchronousReplication.View) {
+    mutating func update(_ view: SynchronousReplication.StepInput) {
         var found: [(name: String, position: LSN)] = []
         for stream in view.status.streams {
             guard let position = stream.position(view.status.commitLevel) else { continue }

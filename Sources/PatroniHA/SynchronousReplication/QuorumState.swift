@@ -20,20 +20,20 @@ package struct QuorumState: Sendable, Hashable {
     /// The subset of `names` that has all WAL from before `names` and `count` took effect.
     package var confirmed: Set<String>
     /// The standbys that should be synchronous.
-    package var active: Set<String>
+    package var desiredStandbys: Set<String>
     /// The desired number of standbys that have each commit.
     package var desiredCount: Int
 
     package init(
         voters: Set<String>, quorum: Int, count: Int, names: Set<String>, confirmed: Set<String>,
-        active: Set<String>, desiredCount: Int
+        desiredStandbys: Set<String>, desiredCount: Int
     ) {
         self.voters = voters
         self.quorum = quorum
         self.count = min(count, names.count)
         self.names = names
         self.confirmed = confirmed
-        self.active = desiredCount > 0 ? active : []
+        self.desiredStandbys = desiredCount > 0 ? desiredStandbys : []
         self.desiredCount = desiredCount
     }
 
@@ -45,7 +45,7 @@ package struct QuorumState: Sendable, Hashable {
         /// Make commits wait for `count` of these standbys.
         case wait(count: Int, of: Set<String>)
         /// Standbys still have to catch up, so the state must be checked again (HA-209).
-        case restart
+        case checkAgain
         case done
     }
 
@@ -58,9 +58,9 @@ package struct QuorumState: Sendable, Hashable {
     package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: count, names: names) }
 
     /// The number of standbys that commits should eventually wait for.
-    package var goalCount: Int { min(desiredCount, active.count) }
+    package var goalCount: Int { min(desiredCount, desiredStandbys.count) }
     /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
-    package var hasDesiredNames: Bool { names == active && count == goalCount }
+    package var hasDesiredNames: Bool { names == desiredStandbys && count == goalCount }
     /// How many of `names` are certain to have any given acknowledged commit, old or new.
     private var guaranteedCopies: Int { min(count, confirmed.intersection(names).count) }
 
@@ -68,21 +68,21 @@ package struct QuorumState: Sendable, Hashable {
     package func next() -> Transition {
         guard isSafe else { return .reset(canonical(names, names.count - guaranteedCopies)) }
         guard hasDesiredNames else { return changeNames() }
-        if voters == active, quorum == active.count - goalCount { return .done }
-        let least = active.count - guaranteedCopies
+        if voters == desiredStandbys, quorum == desiredStandbys.count - goalCount { return .done }
+        let least = desiredStandbys.count - guaranteedCopies
         // With fewer confirmations, more votes are required. That is better than a state in which no member can be
         // promoted.
-        let helps = guaranteedCopies > 0 && (voters.isEmpty || voters == active && least < quorum)
-        return guaranteedCopies == goalCount || helps ? .publish(canonical(active, least)) : .restart
+        let helps = guaranteedCopies > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
+        return guaranteedCopies == goalCount || helps ? .publish(canonical(desiredStandbys, least)) : .checkAgain
     }
 
     /// Changes PostgreSQL first if the current `/sync` allows it. Otherwise all old and new standbys first become
     /// voters, with a quorum that covers the current names, the new names and the commits acknowledged earlier.
     private func changeNames() -> Transition {
-        if Self.isSafe(voters: voters, quorum: quorum, count: goalCount, names: active) {
-            return .wait(count: goalCount, of: active)
+        if Self.isSafe(voters: voters, quorum: quorum, count: goalCount, names: desiredStandbys) {
+            return .wait(count: goalCount, of: desiredStandbys)
         }
-        let everybody = voters.union(active)
+        let everybody = voters.union(desiredStandbys)
         let holders = voters.count - quorum
         let needed = max(
             everybody.count - goalCount, everybody.union(names).count - count, everybody.count - holders)

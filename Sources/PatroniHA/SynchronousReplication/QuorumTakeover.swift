@@ -38,7 +38,7 @@ extension SyncState {
     }
 }
 
-extension Promotion.Terms {
+extension Promotion.SynchronousInputs {
     /// The standbys that a new primary's first commits wait for.
-    package var firstNames: SynchronousNames { names }
+    package var initialStandbyNames: SynchronousNames { standbyNames }
 }

@@ -9,7 +9,7 @@ import PatroniSupport
 /// This describes priority mode. ``QuorumState`` defines the steps for quorum commit.
 package struct SynchronousReplication: Sendable, Hashable {
     /// The input for one step.
-    package struct View: Sendable, Hashable {
+    package struct StepInput: Sendable, Hashable {
         package var me: MemberName
         package var settings: ClusterSettings
         package var members: [Member]
@@ -18,11 +18,11 @@ package struct SynchronousReplication: Sendable, Hashable {
         package var status: SynchronousStatus
         package var now: Moment
         /// The deadline for standbys to reconnect to a primary that has just started (HA-191).
-        package var graceUntil: Moment?
+        package var reconnectDeadline: Moment?
 
         package init(
             me: MemberName, settings: ClusterSettings, members: [Member], sync: SyncState, status: SynchronousStatus,
-            now: Moment = Moment(nanoseconds: 0), graceUntil: Moment? = nil
+            now: Moment = Moment(nanoseconds: 0), reconnectDeadline: Moment? = nil
         ) {
             self.me = me
             self.settings = settings
@@ -30,13 +30,13 @@ package struct SynchronousReplication: Sendable, Hashable {
             self.sync = sync
             self.status = status
             self.now = now
-            self.graceUntil = graceUntil
+            self.reconnectDeadline = reconnectDeadline
         }
     }
 
     package enum Step: Sendable, Hashable {
         /// Write `/sync` if its version is still the one that was read.
-        case publish(SyncState, because: Cause)
+        case publish(SyncState, because: SyncWriteReason)
         /// Set `synchronous_standby_names` to this value.
         case setNames(SynchronousNames)
         /// Restore the operator's configured `synchronous_standby_names`.
@@ -47,7 +47,7 @@ package struct SynchronousReplication: Sendable, Hashable {
         case wait
     }
 
-    package enum Cause: Sendable, Hashable {
+    package enum SyncWriteReason: Sendable, Hashable {
         /// The key was empty (HA-177).
         case enabled
         /// The mode was switched off (HA-176).
@@ -79,7 +79,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
     var catchUpTarget = LSN.zero
     /// The standbys that have reached `catchUpTarget`. Each one stays in the set while commits wait for it (HA-184).
-    var confirmed: Set<String> = []
+    var caughtUpStandbys: Set<String> = []
     /// Whether a write with an unknown outcome might still be applied. It is initially true, because an earlier agent
     /// might have left one.
     private(set) var hasPendingWrite = true
@@ -89,7 +89,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     package private(set) var stallDetector = StalledStandbyDetector()
     /// The version of this agent's last write. Older versions are ignored. After a DCS restore, the agent replaces this
     /// whole value.
-    package private(set) var lastWritten: KeyVersion?
+    package private(set) var lastWrittenVersion: KeyVersion?
     /// Whether this agent has attempted to write `/sync`.
     package private(set) var hasAttemptedWrite = false
     /// On a replica, whether the setting is prepared so that the very first commit after a promotion is synchronous.
@@ -98,7 +98,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     package init() {}
 
     /// Returns the next step.
-    package mutating func step(_ view: View) -> Step {
+    package mutating func step(_ view: StepInput) -> Step {
         let found = view.settings.useSlots ? view.status.streams.filter { $0.isImpostor && $0.isStreaming } : []
         impostors = found.map(\.name)
         var members = view
@@ -109,8 +109,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     }
 
     /// Returns the next step for a view that has no impostors.
-    private mutating func next(_ view: View) -> Step {
-        if let last = lastWritten?.number, let read = view.sync.version?.number, read < last { return .wait }
+    private mutating func next(_ view: StepInput) -> Step {
+        if let last = lastWrittenVersion?.number, let read = view.sync.version?.number, read < last { return .wait }
         guard view.settings.managesSynchronousStandbys else {
             return view.sync.isEmpty && !(hasPendingWrite && hasAttemptedWrite)
                 ? .useConfigured : .publish(.none, because: .disabled)
@@ -126,7 +126,7 @@ package struct SynchronousReplication: Sendable, Hashable {
         if countsVotes != wasQuorumMode {
             wasQuorumMode = countsVotes
             observedNames = nil
-            confirmed = []
+            caughtUpStandbys = []
         }
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
         let unreachable = view.members.filter { $0.sealing?.unreachableLeader == view.me }.map(\.name.normalized)
@@ -134,7 +134,7 @@ package struct SynchronousReplication: Sendable, Hashable {
         return countsVotes ? quorumStep(view, QuorumGoal(view, picked)) : priorityStep(view, picked)
     }
 
-    private mutating func priorityStep(_ view: View, _ picked: [MemberName]) -> Step {
+    private mutating func priorityStep(_ view: StepInput, _ picked: [MemberName]) -> Step {
         let inForce = updateConfirmedStandbys(view)
         if let leader = view.sync.leader {
             if !leader.matches(view.me) { return publish([], view, .otherLeader(leader)) }
@@ -147,12 +147,12 @@ package struct SynchronousReplication: Sendable, Hashable {
 
         let staying = listed.filter { name in picked.contains { $0.matches(name) } }
         if staying != listed { return publish(staying, view, .shrinking) }
-        let wanted = desiredNames(picked, view.settings)
-        if !wanted.isEquivalent(to: inForce) || requestedNames != wanted {
-            return hasPendingWrite ? publish(staying, view, .invalidatingPendingWrite) : .setNames(wanted)
+        let desired = desiredNames(picked, view.settings)
+        if !desired.isEquivalent(to: inForce) || requestedNames != desired {
+            return hasPendingWrite ? publish(staying, view, .invalidatingPendingWrite) : .setNames(desired)
         }
 
-        let ready = picked.filter { confirmed.contains($0.normalized) }
+        let ready = picked.filter { caughtUpStandbys.contains($0.normalized) }
         if ready.count != listed.count { return publish(ready, view, .confirmed) }
         return ready.count == picked.count ? .steady : .wait
     }
@@ -160,7 +160,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     /// Records that the setting took effect. Earlier commits might not be on any standby, so an unlisted standby must
     /// first catch up to this point.
     package mutating func recordNamesApplied(_ names: SynchronousNames) {
-        (observedNames, lastSetNames, confirmed) = (nil, names, [])
+        (observedNames, lastSetNames, caughtUpStandbys) = (nil, names, [])
     }
 
     /// Records that the setting might be visible although it is unknown whether commits wait.
@@ -172,7 +172,7 @@ package struct SynchronousReplication: Sendable, Hashable {
         switch outcome {
         case .written(let version):
             hasPendingWrite = false
-            lastWritten = version
+            lastWrittenVersion = version
         case .unknown: hasPendingWrite = true
         case .conflict: break
         }
@@ -184,18 +184,18 @@ package struct SynchronousReplication: Sendable, Hashable {
         return .all(picked)
     }
 
-    func publish(_ standbys: [MemberName], _ view: View, _ cause: Cause) -> Step {
+    func publish(_ standbys: [MemberName], _ view: StepInput, _ cause: SyncWriteReason) -> Step {
         .publish(SyncState(leader: view.me, standbys: standbys.sorted()), because: cause)
     }
 
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
     /// setting.
-    private mutating func updateConfirmedStandbys(_ view: View) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.names).excluding(impostors: impostors)
+    private mutating func updateConfirmedStandbys(_ view: StepInput) -> SynchronousNames {
+        let inForce = namesCache.parse(view.status.standbyNames).excluding(impostors: impostors)
         if observedNames != inForce {
             observedNames = inForce
             catchUpTarget = view.status.position
-            confirmed.formIntersection(inForce.names.map(\.normalized))
+            caughtUpStandbys.formIntersection(inForce.names.map(\.normalized))
         }
         for name in inForce.names where inForce.waitsFor(name) {
             let isListed = view.sync.leader?.matches(view.me) == true && view.sync.hasStandby(name)
@@ -203,7 +203,7 @@ package struct SynchronousReplication: Sendable, Hashable {
                 $0.name.matches(name) && $0.syncState == "sync"
                     && ($0.position(view.status.commitLevel) ?? .zero) >= catchUpTarget
             }
-            if isListed || hasCaughtUp { confirmed.insert(name.normalized) }
+            if isListed || hasCaughtUp { caughtUpStandbys.insert(name.normalized) }
         }
         return inForce
     }

@@ -44,7 +44,7 @@ package struct StandbyStream: Sendable, Hashable {
 /// The synchronous replication status of the primary.
 package struct SynchronousStatus: Sendable, Hashable {
     /// The effective value of `synchronous_standby_names`.
-    package var names: String
+    package var standbyNames: String
     /// The value of `synchronous_commit`.
     package var commitLevel: String
     /// The end of the primary's WAL.
@@ -52,16 +52,16 @@ package struct SynchronousStatus: Sendable, Hashable {
     package var streams: [StandbyStream]
     /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do. Older versions wait for the first
     /// standbys in the list (HA-194).
-    package var canWaitForAny: Bool
+    package var supportsQuorumCommit: Bool
 
     package init(
-        names: String, commitLevel: String, position: LSN, streams: [StandbyStream], canWaitForAny: Bool = true
+        standbyNames: String, commitLevel: String, position: LSN, streams: [StandbyStream], supportsQuorumCommit: Bool = true
     ) {
-        self.names = names
+        self.standbyNames = standbyNames
         self.commitLevel = commitLevel
         self.position = position
         self.streams = streams
-        self.canWaitForAny = canWaitForAny
+        self.supportsQuorumCommit = supportsQuorumCommit
     }
 }
 
@@ -76,7 +76,7 @@ extension SynchronousReplication {
 
     /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit it
     /// returns all eligible ones, because each additional voter can replace another.
-    package static func selectStandbys(_ view: View, stalled: Set<String> = []) -> [MemberName] {
+    package static func selectStandbys(_ view: StepInput, stalled: Set<String> = []) -> [MemberName] {
         let candidates = candidates(view)
         // A single candidate can only be compared with the primary itself (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
@@ -89,18 +89,18 @@ extension SynchronousReplication {
         // In strict mode commits wait in any case, so a stalled standby is better than none.
         let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
         let (leading, others) = (chosen.filter(\.isEligibleForPromotion).map(\.name), chosen.filter { !$0.isEligibleForPromotion }.map(\.name))
-        let wanted = view.settings.synchronousNodeCount
-        guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(wanted)) }
+        let desired = view.settings.synchronousNodeCount
+        guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
         // Standbys that cannot be promoted come last, because they might be ahead of all that can (HA-211).
         let voters = leading + reconnectingStandbys(view, except: leading + others)
-        return voters + others.prefix(max(0, wanted - voters.count))
+        return voters + others.prefix(max(0, desired - voters.count))
     }
 
     /// Returns the running, previously synchronous members that are expected to reconnect to a newly started primary
     /// (HA-191).
-    private static func reconnectingStandbys(_ view: View, except present: [MemberName]) -> [MemberName] {
-        guard let end = view.graceUntil, view.now < end else { return [] }
-        let names = SynchronousNames(parsing: view.status.names)?.names ?? []
+    private static func reconnectingStandbys(_ view: StepInput, except present: [MemberName]) -> [MemberName] {
+        guard let end = view.reconnectDeadline, view.now < end else { return [] }
+        let names = SynchronousNames(parsing: view.status.standbyNames)?.names ?? []
         return view.members.filter { member in
             (view.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning && member.tags.canBeSynchronous
                 && member.isEligibleForPromotion && !present.contains(member.name)
@@ -109,7 +109,7 @@ extension SynchronousReplication {
     }
 
     /// Returns the running members that stream from this server and can be synchronous, best first.
-    private static func candidates(_ view: View) -> [Candidate] {
+    private static func candidates(_ view: StepInput) -> [Candidate] {
         let members = view.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(view.me) }
         let streams = view.status.streams.filter { $0.position(view.status.commitLevel) != nil }
         var candidates: [Candidate] = []
@@ -138,7 +138,7 @@ extension SynchronousReplication {
         if member.tags.upstream == nil { return false }
         var current = member
         for _ in members {
-            guard let wanted = current.tags.upstream, let upstream = members.first(where: { $0.name.matches(wanted) })
+            guard let desired = current.tags.upstream, let upstream = members.first(where: { $0.name.matches(desired) })
             else { return current.name != member.name && streams.contains { $0.name.matches(current.name) } }
             current = upstream
         }

@@ -12,15 +12,15 @@ package struct UpgradedReplicaTracker: Sendable {
     /// The replicas that stream the new cluster and have caught up.
     package mutating func replicas(in cluster: Cluster) -> [Member] {
         // A member key from before the upgrade has an old timeline.
-        guard let plan = cluster.upgrade, plan.isOpen, let leader = cluster.leaderMember, leader.isRunning,
+        guard let plan = cluster.upgrade, plan.isCommitted, let leader = cluster.leaderMember, leader.isRunning,
             leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,
             let position = leader.position
         else { return [] }
-        let wanted = target.flatMap { $0.cluster == plan.newIdentifier ? $0.position : nil } ?? position
-        target = (plan.newIdentifier, wanted)
+        let desired = target.flatMap { $0.cluster == plan.newIdentifier ? $0.position : nil } ?? position
+        target = (plan.newIdentifier, desired)
         return cluster.members.filter { member in
             member.name != leader.name && member.isRunning && member.replicationState == "streaming"
-                && member.timeline == timeline && (member.replayedPosition ?? .zero) >= wanted
+                && member.timeline == timeline && (member.replayedPosition ?? .zero) >= desired
         }
     }
 }

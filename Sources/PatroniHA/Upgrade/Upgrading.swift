@@ -5,7 +5,7 @@ import PatroniClusterModel
 enum Upgrading {
     static let table = RuleTable(
         "upgrading", "The store has the plan of a major upgrade, and this member something to do for it.",
-        when: { $0.memory.bootstrap == .inactive && !$0.isPaused && task($0) != .nothing },
+        when: { $0.ruleState.bootstrap == .inactive && !$0.isPaused && task($0) != .nothing },
         [
             Rule(
                 "old-primary", "The cluster has its new database; nothing may be written into the old one any more."
@@ -18,7 +18,7 @@ enum Upgrading {
                 return .act(.releaseLeaderLock, because: .hasOldDatabase)
             },
             Rule("retry-later", "A copy just failed; the same a moment later would fail again.") { situation in
-                guard task(situation) == .reinitialize, let failure = situation.memory.cloneFailure, let left = situation.backoff(failure)
+                guard task(situation) == .reinitialize, let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure)
                 else { return nil }
                 return .settled(.cloneFailed(failure.reason), again: left)
             },
@@ -29,14 +29,14 @@ enum Upgrading {
                 guard task(situation) == .reinitialize, let leader = situation.cluster?.leaderMember, leader.name != situation.me,
                     leader.isRunning, leader.role == .primary, leader.connectionURL != nil
                 else { return nil }
-                return .act(.begin(.reinitialize(from: .leader(leader.name))), because: .copyingUpgraded(leader.name))
+                return .act(.begin(.reinitialize(from: .leader(leader.name))), because: .cloningUpgradedLeader(leader.name))
             },
             Rule("wait", "The new primary is about to start.") { situation in
                 task(situation) == .reinitialize ? .settled(.hasOldDatabase, again: .seconds(1)) : nil
             },
             Rule("convert", "This member leads, so it brings the database to the new version.") { situation in
                 guard task(situation) == .convert, let upgrade = situation.cluster?.upgrade else { return nil }
-                return .act(.begin(.upgrade), because: .upgrading(to: upgrade.version))
+                return .act(.begin(.upgrade), because: .upgrading(to: upgrade.targetVersion))
             },
         ])
 
@@ -45,8 +45,8 @@ enum Upgrading {
     private static func task(_ situation: Situation) -> MajorUpgrade.Task {
         guard let cluster = situation.cluster, let upgrade = cluster.upgrade else { return .nothing }
         // A plan from before the cluster was re-created does not apply.
-        if upgrade.isOpen, cluster.identifier != upgrade.newIdentifier { return .nothing }
-        let isLeader = situation.isPrimary && situation.holdsLeaderLock && situation.facts.renewal == .held && situation.server.refusal == nil
+        if upgrade.isCommitted, cluster.systemIdentifier != upgrade.newIdentifier { return .nothing }
+        let isLeader = situation.isPrimary && situation.holdsLeaderLock && situation.facts.lockRenewal == .held && situation.server.refusal == nil
         return upgrade.task(own: situation.systemIdentifier, isLeader: isLeader)
     }
 }

@@ -7,7 +7,7 @@ import NIOSSL
 /// the peer's IP address and rejects host names with underscores.
 package struct CertificateNames: Sendable {
     /// Part of the error message if a certificate does not match.
-    package static let mismatch = "failedToValidateHostname"
+    package static let mismatchErrorCode = "failedToValidateHostname"
 
     private var dnsNames: [String] = []
     private var addresses: [[UInt8]] = []
@@ -34,12 +34,12 @@ package struct CertificateNames: Sendable {
 
     /// A wildcard is valid only in the leftmost label, matches within that label, and never applies to IDNA labels.
     private static func matches(pattern: [[UInt8]], _ labels: [[UInt8]]) -> Bool {
-        guard let wanted = pattern.first, let label = labels.first, !label.isEmpty,
+        guard let desired = pattern.first, let label = labels.first, !label.isEmpty,
             pattern.dropFirst() == labels.dropFirst()
         else { return false }
-        let parts = wanted.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false)
-        guard parts.count == 2 else { return wanted == label }
-        return label.count >= wanted.count && !label.starts(with: "xn--".utf8) && label.starts(with: parts[0])
+        let parts = desired.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false)
+        guard parts.count == 2 else { return desired == label }
+        return label.count >= desired.count && !label.starts(with: "xn--".utf8) && label.starts(with: parts[0])
             && label.suffix(parts[1].count) == parts[1]
     }
 
@@ -66,7 +66,7 @@ extension NIOSSLClientHandler {
             }
             return channel.eventLoop.makeFailedFuture(
                 HTTPFailure.tls(
-                    "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatch))"))
+                    "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatchErrorCode))"))
         }
     }
 }

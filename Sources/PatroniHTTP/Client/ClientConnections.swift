@@ -12,12 +12,12 @@ import SystemPackage
 /// Connection settings that do not change when certificates are renewed.
 struct ConnectionOptions: Sendable {
     /// Host names that are not resolved, each with the address to connect to.
-    var addresses: [String: String]
+    var addressOverrides: [String: String]
     /// Whether a certificate for an address in `addresses` is accepted in addition to one for the host name.
     var acceptsAddressCertificates: Bool
     /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
     var idleLimit: Duration
-    var hosts: HostCache
+    var hostCache: HostCache
 }
 
 /// Pooled connections that share their TLS settings. Each user holds a reference, and releasing the last one closes the
@@ -34,7 +34,7 @@ final class HTTPConnectionPool: Sendable {
     let options: ConnectionOptions
     let tls: ClientTLSSettings
     /// The state of the certificate files when they were read.
-    let stamps: [FileStamp?]
+    let certificateFileStamps: [FileStamp?]
     private let settings: TLSConfiguration
     /// The TLS context. It is created on the first TLS request, because loading the system CAs takes time and memory.
     private let context = Mutex<NIOSSLContext?>(nil)
@@ -45,7 +45,7 @@ final class HTTPConnectionPool: Sendable {
         self.tls = tls
         self.options = options
         // Taken before the files are read, so that a write in between is noticed at the next check.
-        stamps = FileStamp.all(tls.files)
+        certificateFileStamps = FileStamp.all(tls.files)
         settings = try TLSConfiguration(tls)
         if tls.identity != nil {
             // A certificate and key that do not match are in the middle of being replaced.
@@ -89,7 +89,7 @@ final class HTTPConnectionPool: Sendable {
         func run(on channel: any Channel, by deadline: NIODeadline) async throws -> Exchange.Response {
             let exchange = Exchange(
                 head: HTTPRequestHead(request, to: address), body: request.body, target: target, deadline: deadline,
-                maximumBody: maximumBody, answer: channel.eventLoop.makePromise(),
+                maximumBody: maximumBody, responsePromise: channel.eventLoop.makePromise(),
                 release: { [weak self] channel in
                     if let self { returnToPool(channel, for: origin) } else { channel.close(promise: nil) }
                 })
@@ -116,11 +116,11 @@ final class HTTPConnectionPool: Sendable {
         _ exchange: Exchange, on channel: any Channel, _ early: EarlyFailure
     ) async throws -> Exchange.Response {
         channel.writeAndFlush(exchange).whenFailure { error in
-            exchange.answer.fail(early.error.withLock { $0 } ?? error)
+            exchange.responsePromise.fail(early.error.withLock { $0 } ?? error)
             channel.close(promise: nil)
         }
         return try await withTaskCancellationHandler {
-            try await exchange.answer.futureResult.get()
+            try await exchange.responsePromise.futureResult.get()
         } onCancel: {
             channel.close(promise: nil)
         }
@@ -133,11 +133,11 @@ final class HTTPConnectionPool: Sendable {
             if origin.isSecure {
                 if let made = context.withLock({ $0 }) { made } else { try await offPool { try self.makeContext() } }
             } else { nil }
-        let host = options.addresses[origin.host] ?? origin.host
+        let host = options.addressOverrides[origin.host] ?? origin.host
         let accepted = options.acceptsAddressCertificates ? [origin.host, host] : [origin.host]
-        let names = tls.checksNames ? accepted : []
+        let names = tls.checksHostName ? accepted : []
         let target = request.target
-        let connector = TCPConnector(hosts: options.hosts, port: origin.port, target: target) { channel in
+        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, target: target) { channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {
                 try pipeline.addHandler(
@@ -147,7 +147,7 @@ final class HTTPConnectionPool: Sendable {
             try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure, early))
         }
         return try await connector.connect(
-            to: host, by: deadline, lookupAllowance: .nanoseconds(request.lookupAllowance.inNanoseconds))
+            to: host, by: deadline, lookupAllowance: .nanoseconds(request.maximumDNSDelay.inNanoseconds))
     }
 
     // MARK: Pooled connections

@@ -5,7 +5,7 @@ import PatroniConfiguration
 
 extension ClientTLSSettings {
     /// Whether the server certificate must be issued for the host.
-    var checksNames: Bool { verifiesServer && verifiesHostname }
+    var checksHostName: Bool { verifiesServer && verifiesHostname }
 }
 
 extension TLSConfiguration {

@@ -21,7 +21,7 @@ struct Exchange: Sendable {
     let deadline: NIODeadline
     /// The maximum size of a buffered body in bytes. If nil, the body is streamed.
     let maximumBody: Int?
-    let answer: EventLoopPromise<Response>
+    let responsePromise: EventLoopPromise<Response>
     /// Returns the connection to its pool once the response is complete.
     let release: @Sendable (any Channel) -> Void
 }
@@ -42,17 +42,17 @@ final class ExchangeHandler: ChannelDuplexHandler {
         let exchange: Exchange
         var timer: Scheduled<Void>?
         var head: HTTPResponseHead?
-        var answer = HTTPClientResponse(status: 0)
+        var response = HTTPClientResponse(status: 0)
         var streamingBody: StreamingBody?
     }
 
     private var progress: Progress?
     /// Whether the server can receive the request. With TLS, that requires a completed handshake.
-    private var isReady: Bool
+    private var canSendRequest: Bool
 
     private let early: EarlyFailure
 
-    init(isSecure: Bool, _ early: EarlyFailure) { (isReady, self.early) = (!isSecure, early) }
+    init(isSecure: Bool, _ early: EarlyFailure) { (canSendRequest, self.early) = (!isSecure, early) }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let exchange = Self.unwrapOutboundIn(data)
@@ -67,7 +67,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .handshakeCompleted? = event as? TLSUserEvent { isReady = true }
+        if case .handshakeCompleted? = event as? TLSUserEvent { canSendRequest = true }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -83,21 +83,21 @@ final class ExchangeHandler: ChannelDuplexHandler {
         // Close the connection on an unsolicited response, because it cannot be trusted with the next request.
         guard var current = progress else { return context.close(promise: nil) }
         current.head = head
-        current.answer = HTTPClientResponse(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
+        current.response = HTTPClientResponse(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
         if current.exchange.maximumBody == nil {
             current.timer?.cancel()
             let rest = StreamingBody(context.channel)
             current.streamingBody = rest
-            current.exchange.answer.succeed(Exchange.Response(buffered: current.answer, streamingBody: rest))
+            current.exchange.responsePromise.succeed(Exchange.Response(buffered: current.response, streamingBody: rest))
         }
         progress = current
     }
 
     private func receiveChunk(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
         if let rest = progress?.streamingBody { return rest.add(Array(piece.readableBytesView)) }
-        guard let limit = progress?.exchange.maximumBody, let count = progress?.answer.body.count else { return }
+        guard let limit = progress?.exchange.maximumBody, let count = progress?.response.body.count else { return }
         if count + piece.readableBytes > limit { return fail(.tooLarge(limit: limit), context) }
-        progress?.answer.body.append(contentsOf: piece.readableBytesView)
+        progress?.response.body.append(contentsOf: piece.readableBytesView)
     }
 
     private func end(_ context: ChannelHandlerContext) {
@@ -113,7 +113,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         if let rest = done.streamingBody {
             rest.end()
         } else {
-            done.exchange.answer.succeed(Exchange.Response(buffered: done.answer))
+            done.exchange.responsePromise.succeed(Exchange.Response(buffered: done.response))
         }
     }
 
@@ -127,7 +127,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     private func handleTimeout(_ context: ChannelHandlerContext) {
         guard let target = progress?.exchange.target else { return }
         fail(
-            isReady ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
+            canSendRequest ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
             context)
     }
 
@@ -150,7 +150,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         let failed = progress
         progress = nil
         failed?.timer?.cancel()
-        failed?.exchange.answer.fail(failure)
+        failed?.exchange.responsePromise.fail(failure)
         failed?.streamingBody?.end(failure)
         context.close(promise: nil)
     }

@@ -23,7 +23,7 @@ package struct HTTPRequest: Sendable {
     /// DELETE are not by default, because a DCS uses them for compare-and-swap.
     package var isIdempotent: Bool
     /// Time spent on resolving the host name extends the deadline by at most this much.
-    package var lookupAllowance = Duration.zero
+    package var maximumDNSDelay = Duration.zero
 
     package init(
         _ method: Method = .get, _ url: String, headers: [(name: String, value: String)] = [], body: [UInt8]? = nil

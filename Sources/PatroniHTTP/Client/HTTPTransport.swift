@@ -28,8 +28,8 @@ package final class HTTPTransport: Sendable {
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
-            addresses: addresses, acceptsAddressCertificates: acceptsAddressCertificates, idleLimit: idleLimit,
-            hosts: hosts)
+            addressOverrides: addresses, acceptsAddressCertificates: acceptsAddressCertificates, idleLimit: idleLimit,
+            hostCache: hosts)
         pools = Mutex(PoolRotation(try HTTPConnectionPool(tls, options)))
         self.addresses = addresses
         self.time = time
@@ -53,7 +53,7 @@ package final class HTTPTransport: Sendable {
         _ tls: ClientTLSSettings, newerThan before: HTTPConnectionPool
     ) async throws(HTTPFailure) -> HTTPConnectionPool? {
         try await offPool { () throws(HTTPFailure) -> HTTPConnectionPool? in
-            if tls == before.tls, FileStamp.all(tls.files) == before.stamps { return nil }
+            if tls == before.tls, FileStamp.all(tls.files) == before.certificateFileStamps { return nil }
             return try HTTPConnectionPool(tls, before.options)
         }
     }
@@ -98,8 +98,8 @@ package final class HTTPTransport: Sendable {
     package func stream(_ request: HTTPRequest, headBy deadline: Moment) async throws(HTTPFailure) -> HTTPStream {
         try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
-                let answer = try await connections.perform(request, by: ioDeadline(deadline), maximumBody: nil)
-                return .success(HTTPStream(answer, request.target, connections))
+                let response = try await connections.perform(request, by: ioDeadline(deadline), maximumBody: nil)
+                return .success(HTTPStream(response, request.target, connections))
             } catch { return .failure(error) }
         }.get()
     }
@@ -149,8 +149,8 @@ package struct HTTPStream: Sendable {
     /// Keeps the pool open until the body has ended.
     private let connections: HTTPConnectionPool
 
-    fileprivate init(_ answer: Exchange.Response, _ target: String, _ connections: HTTPConnectionPool) {
-        (status, headers, body) = (answer.buffered.status, answer.buffered.headers, answer.streamingBody)
+    fileprivate init(_ response: Exchange.Response, _ target: String, _ connections: HTTPConnectionPool) {
+        (status, headers, body) = (response.buffered.status, response.buffered.headers, response.streamingBody)
         (self.target, self.connections) = (target, connections)
     }
 

@@ -14,7 +14,7 @@ package final class HostCache: Sendable {
         /// The addresses, which are empty if the name could not be resolved.
         let result: EventLoopFuture<[String]>
         /// The result of the last successful lookup, or empty if there is no recent one.
-        let previous: [String]
+        let previousAddresses: [String]
     }
 
     private struct Entry {
@@ -40,9 +40,9 @@ package final class HostCache: Sendable {
             let now = NIODeadline.now()
             entries = entries.filter { $0.value.running != nil || $0.value.expiry > now }
             let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
-            let lookup = Lookup(start: now, result: promise.futureResult, previous: entries[host]?.addresses ?? [])
+            let lookup = Lookup(start: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
             let code = DedicatedThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
-            if code == 0 { entries[host, default: Entry()].running = lookup } else { promise.succeed(lookup.previous) }
+            if code == 0 { entries[host, default: Entry()].running = lookup } else { promise.succeed(lookup.previousAddresses) }
             return lookup
         }
     }

@@ -32,7 +32,7 @@ package final class MessageConnector: Sendable {
     ) async throws(HTTPFailure) -> MessageConnection {
         let context = try await offPool { () throws(HTTPFailure) in try self.context() }
         let timeout = TimeAmount.nanoseconds(max(1, (deadline - time.now).inNanoseconds))
-        let names = settings?.checksNames == true ? [endpoint.host] : []
+        let names = settings?.checksHostName == true ? [endpoint.host] : []
         let connector = TCPConnector(port: endpoint.port, target: "\(endpoint)") { channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {

@@ -8,7 +8,7 @@ struct TCPConnector: Sendable {
     /// How long a lookup can take before the host's previous addresses are tried.
     private static let lookupGrace = TimeAmount.milliseconds(200)
 
-    var hosts = HostCache.shared
+    var hostCache = HostCache.shared
     let port: Int
     /// Prefix of error messages.
     let target: String
@@ -20,18 +20,18 @@ struct TCPConnector: Sendable {
     ) async throws -> (channel: any Channel, deadline: NIODeadline) {
         if IPAddress(host) != nil { return (try await open([host], by: deadline), deadline) }
         let start = NIODeadline.now()
-        let lookup = hosts.lookUp(host)
+        let lookup = hostCache.lookUp(host)
         var extended: NIODeadline { deadline + min(lookupAllowance, .now() - start) }
         var previousFailure: (any Error)?
-        if !lookup.previous.isEmpty,
+        if !lookup.previousAddresses.isEmpty,
             try await lookup.addresses(by: min(deadline, lookup.start + Self.lookupGrace)) == nil
         {
             let end = extended
-            do { return (try await open(lookup.previous, by: end), end) } catch { previousFailure = error }
+            do { return (try await open(lookup.previousAddresses, by: end), end) } catch { previousFailure = error }
         }
         let found = try await lookup.addresses(by: deadline + lookupAllowance)
         let addresses = found ?? []
-        if let previousFailure, Set(addresses).isSubset(of: lookup.previous) { throw previousFailure }
+        if let previousFailure, Set(addresses).isSubset(of: lookup.previousAddresses) { throw previousFailure }
         if addresses.isEmpty {
             let reason = found == nil ? "could not be resolved in time" : "can't be resolved"
             throw HTTPFailure.cannotConnect("\(target): the name \(host) \(reason)")

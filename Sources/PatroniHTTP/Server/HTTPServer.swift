@@ -182,7 +182,7 @@ package actor HTTPServer {
 
     private static func prepare(_ channel: any Channel, _ state: ServerState) throws {
         guard let settings = state.settings else { throw ChannelError.eof }
-        let limit = min(settings.limits.connections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
+        let limit = min(settings.limits.maximumConnections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
         guard state.connections.admit(channel, limit: limit, until: state.time.now + settings.limits.headTimeout) else {
             throw ChannelError.eof
         }
@@ -193,8 +193,8 @@ package actor HTTPServer {
         let pipeline = channel.pipeline.syncOperations
         if let tls = settings.tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls.context)) }
         var limits = NIOHTTPDecoderLimitConfiguration()
-        limits.maxHeaderFieldSize = settings.limits.head
-        limits.maxHeaderListSize = settings.limits.head
+        limits.maxHeaderFieldSize = settings.limits.maximumHeadSize
+        limits.maxHeaderListSize = settings.limits.maximumHeadSize
         limits.maxHeaderFieldCount = 100
         try pipeline.addHandler(LineEndingNormalizer())
         try pipeline.addHandler(

@@ -135,7 +135,7 @@ final class ServerConnection: ChannelDuplexHandler {
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         phase = .reading(Incoming(head: head, started: server.time.now))
         let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
-        if declared > settings.limits.body { return refuse(413, context) }
+        if declared > settings.limits.maximumBodySize { return refuse(413, context) }
         setTimeout(context, isIdle: true, settings.limits.bodyTimeout)
         if Self.isHTTP11(head), head.headers.first(name: "expect")?.lowercased() == "100-continue" {
             write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8), context, promise: nil)
@@ -144,7 +144,7 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private func add(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
         guard case .reading(var incoming) = phase else { return }
-        if incoming.body.readableBytes + piece.readableBytes > settings.limits.body { return refuse(413, context) }
+        if incoming.body.readableBytes + piece.readableBytes > settings.limits.maximumBodySize { return refuse(413, context) }
         phase = .waiting
         incoming.body.writeImmutableBuffer(piece)
         phase = .reading(incoming)

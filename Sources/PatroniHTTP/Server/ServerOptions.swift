@@ -33,9 +33,9 @@ package struct ServerOptions: Sendable {
 /// Limits for clients.
 package struct ServerLimits: Sendable {
     /// The maximum body size, 1 MiB by default. Larger bodies are rejected with 413.
-    package var body = 1 << 20
+    package var maximumBodySize = 1 << 20
     /// The maximum combined size of the request line and headers, 32 KiB by default.
-    package var head = 32 << 10
+    package var maximumHeadSize = 32 << 10
     /// The timeout for the TLS handshake and the first request head.
     package var headTimeout: Duration = .seconds(10)
     /// The timeout for the whole body, after which the server responds with 408.
@@ -46,7 +46,7 @@ package struct ServerLimits: Sendable {
     package var writeTimeout: Duration = .seconds(10)
     /// The maximum number of connections, which is reduced if the limit on open files is lower. Beyond it, the
     /// connections that have been idle longest are closed, or the new one if all are busy.
-    package var connections = 16_384
+    package var maximumConnections = 16_384
 
     package init() {}
 }

@@ -42,7 +42,7 @@ struct AWSTags: Sendable {
             case .program(.notStarted(_, let reason)):
                 "\(reason): install Amazon's command line (Debian's package awscli)"
             case .program(let error): error.description
-            case .refused(let complaint): complaint
+            case .refused(let problem): problem
             }
         }
     }

@@ -33,14 +33,14 @@ struct InstanceIdentity: Equatable {
                     body: []),
                 by: time.now + timeout)
             let headers = token.flatMap { $0.isSuccess ? [("X-aws-ec2-metadata-token", $0.text)] : nil } ?? []
-            let answer = try await http.send(
+            let response = try await http.send(
                 HTTPRequest(.get, base + "/latest/dynamic/instance-identity/document", headers: headers),
                 by: time.now + timeout)
             await http.shutdown()
-            let document = answer.json
-            guard answer.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
+            let document = response.json
+            guard response.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
             else {
-                throw .broken("status \(answer.status)")
+                throw .broken("status \(response.status)")
             }
             return Self(id: id, region: region)
         } catch { throw LookupError(reason: "\(error)") }

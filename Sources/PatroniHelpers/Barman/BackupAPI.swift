@@ -21,8 +21,8 @@ struct BackupAPI: Sendable {
     /// The API is ready if its status is the string "OK".
     func readiness() async -> Readiness {
         do throws(HTTPFailure) {
-            let answer = try await http.send(HTTPRequest(.get, url("status")), by: time.now + .seconds(30))
-            return answer.json == "OK" ? .ready : .notReady(Self.summary(answer))
+            let response = try await http.send(HTTPRequest(.get, url("status")), by: time.now + .seconds(30))
+            return response.json == "OK" ? .ready : .notReady(Self.summary(response))
         } catch { return .unreachable("\(error)") }
     }
 
@@ -75,9 +75,9 @@ struct BackupAPI: Sendable {
         for attempt in 1...attempts {
             if attempt > 1 { await time.sleep(until: time.now + retryDelay) }
             do throws(HTTPFailure) {
-                let answer = try await http.send(request, by: time.now + .seconds(60))
-                if let value = answer.json.flatMap(read) { return value }
-                lastError = "\(request.url) answered \(Self.summary(answer))"
+                let response = try await http.send(request, by: time.now + .seconds(60))
+                if let value = response.json.flatMap(read) { return value }
+                lastError = "\(request.url) answered \(Self.summary(response))"
             } catch {
                 lastError = "\(error)"
                 guard request.method == .get || error.wasNotSent else { break }
@@ -91,8 +91,8 @@ struct BackupAPI: Sendable {
         (address.hasSuffix("/") ? String(address.dropLast()) : address) + "/" + path
     }
 
-    private static func summary(_ answer: HTTPClientResponse) -> String {
-        "\(answer.status) \(answer.text.prefix(300).split(whereSeparator: \.isNewline).joined(separator: " "))"
+    private static func summary(_ response: HTTPClientResponse) -> String {
+        "\(response.status) \(response.text.prefix(300).split(whereSeparator: \.isNewline).joined(separator: " "))"
     }
 }
 

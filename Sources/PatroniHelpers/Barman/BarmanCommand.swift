@@ -63,8 +63,8 @@ struct BarmanCommand: ParsableCommand {
         let status: Int32
         switch await api.readiness() {
         case .ready: status = await body(api)
-        case .notReady(let answer):
-            logger.error("pg-backup-api at \(apiURL) is not working: \(answer)")
+        case .notReady(let response):
+            logger.error("pg-backup-api at \(apiURL) is not working: \(response)")
             status = 254
         case .unreachable(let reason):
             logger.error("pg-backup-api can't be reached: \(reason)")

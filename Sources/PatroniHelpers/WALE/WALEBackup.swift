@@ -6,7 +6,7 @@ import PatroniClusterModel
 struct WALEBackup: Equatable {
     var size: Int64
     /// The LSN from which the restored server needs WAL.
-    var start: LSN
+    var startLSN: LSN
 
     /// Why there is no usable backup.
     enum Problem: Error, Equatable, CustomStringConvertible {
@@ -36,7 +36,7 @@ struct WALEBackup: Equatable {
             let file = values["wal_segment_backup_start"], let start = Self.position(file: file, offset: offset)
         else { throw .unreadable }
         self.size = size
-        self.start = start
+        self.startLSN = start
     }
 
     /// Computes the LSN from a WAL file name and an offset. WAL-E supports only 16 MB segments. The name has eight

@@ -45,7 +45,7 @@ struct WALERestore {
             logger.warning("\(error)")
             return error == .unreadable ? Self.retryStatus : Self.giveUpStatus
         }
-        guard let wal = await walWritten(since: backup.start) else { return Self.giveUpStatus }
+        guard let wal = await walWritten(since: backup.startLSN) else { return Self.giveUpStatus }
         let figures = "the backup has \(backup.size) bytes, \(wal) have been written since"
         guard
             backup.isWorthRestoring(
@@ -66,7 +66,7 @@ struct WALERestore {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
             do {
                 let connection = try await SQLConnection.open(
-                    ConnectionString(typed: options.connstring), by: time.now + .seconds(30), time: time)
+                    ConnectionString(userInput: options.connstring), by: time.now + .seconds(30), time: time)
                 let rows = try await connection.query(Self.lsnQuery, by: time.now + .seconds(30))
                 await connection.close()
                 if let position = rows.first?.lsn("position") { return position.number - start.number }

@@ -63,7 +63,7 @@ final class CitusCoordinator {
     }
 
     /// Handles `POST /citus`. A notification can arrive late, so it is ignored unless its sender holds its group's leader lock.
-    func handle(_ notice: CitusNotice) async {
+    func handle(_ notice: CitusWorkerNotification) async {
         guard managesNodes, let citus, let nodes = citus.nodes else { return }
         let worker = try? await citus.groups.readGroups(by: lease.dcsDeadline())[notice.group]
         guard notice.group != citus.group, let worker, worker.leader?.name == notice.leader,

@@ -37,9 +37,9 @@ final class CitusWorker {
 
     /// Sends a notification in the background, after all earlier ones.
     @discardableResult
-    func notifyCoordinator(_ kind: CitusNotice.Kind) -> Task<Void, Never>? {
+    func notifyCoordinator(_ kind: CitusWorkerNotification.Kind) -> Task<Void, Never>? {
         guard let citus, citus.nodes == nil else { return nil }
-        let notice = CitusNotice(
+        let notice = CitusWorkerNotification(
             kind, group: citus.group, leader: me, timeout: settings.ttl, cooldown: settings.retryTimeout)
         // Before a demotion, the coordinator waits for running statements.
         let timeout = kind == .beforeDemote ? settings.ttl : .seconds(2)

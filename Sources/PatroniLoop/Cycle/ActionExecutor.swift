@@ -69,7 +69,7 @@ final class ActionExecutor {
         case .clearFailoverRequest:
             let version = cluster.current?.failover?.version
             return .written(action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsDeadline()))
-        case .claimInitialize: return .written(action, await dcs.claimInitialize(by: lease.dcsDeadline()))
+        case .createInitializeKey: return .written(action, await dcs.claimInitialize(by: lease.dcsDeadline()))
         case .writeInitialize(let identifier):
             return .written(action, await dcs.writeInitialize(identifier, by: lease.dcsDeadline()))
         case .cancelInitialize:
@@ -88,7 +88,7 @@ final class ActionExecutor {
                 log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
             }
         case .recordHistory: await publisher.publishHistory()
-        case .announce(let role): await callbacks.didChangeRole(to: role)
+        case .announceRole(let role): await callbacks.didChangeRole(to: role)
         case .assumeInitialRole: break
         case .resumeReplay:
             let deadline = now + Timeouts.query
@@ -108,8 +108,8 @@ final class ActionExecutor {
         case .clearFailoverRequest: reason == .requestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .begin(let job): job.isDemotion || reason.isWarning ? .warning : .info
-        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .claimInitialize, .writeInitialize,
-            .restoreConfiguration, .recordHistory, .announce, .assumeInitialRole, .resumeReplay:
+        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .createInitializeKey, .writeInitialize,
+            .restoreConfiguration, .recordHistory, .announceRole, .assumeInitialRole, .resumeReplay:
             nil
         }
     }

@@ -65,7 +65,7 @@ final class CycleFinisher {
     private var now: Moment { time.now }
 
     /// Runs after the rules have settled. Returns the delay until the next cycle, or nil if `loop_wait` suffices.
-    func finish(_ cycle: Cycle, isolation: isolated any Actor = #isolation) async -> Duration? {
+    func finish(_ cycle: DecisionCycle, isolation: isolated any Actor = #isolation) async -> Duration? {
         let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && memory.role == .standbyLeader
         if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }
         heartbeats.startIfNeeded()
@@ -74,7 +74,7 @@ final class CycleFinisher {
         let isAwaitingStandby = syncReplication.isAwaitingFirstStandby
         if !isAwaitingStandby { checkpointer.checkpointIfPromoted() }
         // If the DCS has not responded in this cycle, there is no time to wait for it again (HA-043).
-        if cluster.current != nil, cycle.facts.failsafe == nil { await publisher.publish() }
+        if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publish() }
         slotMaintenance.reconcile()
         upgradeCleanup.continueInBackground()
         citusCoordinator.reconcileNodes()

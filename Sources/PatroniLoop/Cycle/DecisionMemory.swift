@@ -6,14 +6,14 @@ import PatroniSupport
 
 /// Owns the rules' `Memory` and applies the few changes that do not come from a rule.
 final class DecisionMemory {
-    private(set) var current = RuleMemory()
+    private(set) var current = RuleState()
     private var hasReadDCS = false
 
     /// The role that the rules have assigned to this member.
     var role: MemberRole { current.role }
 
     /// Keeps the memory as the cycle's latest decision has left it.
-    func commit(_ cycle: Cycle) { current = cycle.memory }
+    func commit(_ cycle: DecisionCycle) { current = cycle.ruleState }
 
     func recordEnd(of job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
         current.recordJobEnd(job, outcome, at: now, settings: settings)

@@ -35,8 +35,8 @@ final class FactFetcher {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    func fetch(_ question: FactRequest, isolation: isolated any Actor = #isolation) async -> StepResult {
-        switch question {
+    func fetch(_ request: FactRequest, isolation: isolated any Actor = #isolation) async -> StepResult {
+        switch request {
         case .statusOfPeers: return .peers(await peerStatuses())
         case .failsafe(let members, let deadline): return await failsafeService.check(members, by: deadline)
         case .leaderReachability(let leader, let names):

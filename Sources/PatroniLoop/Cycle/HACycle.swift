@@ -72,15 +72,15 @@ final class HACycle {
         memory.adjustHangTimer(
             cycleStart: observation.now, wasSuspended: suspension.wasActive(since: postgres.observedAt),
             ttl: settings.ttl)
-        var cycle = Cycle(observation, memory.current)
-        var record = CycleRecord(observation: observation, memory: memory.current, steps: [])
+        var cycle = DecisionCycle(observation, memory.current)
+        var record = CycleRecord(observation: observation, ruleState: memory.current, steps: [])
         while true {
             let verdict = cycle.next(rules)
             witness?.didDecide(verdict, in: cycle)
             let start = now
             let learned: StepResult
             switch verdict.decision {
-            case .ask(let question): learned = await facts.fetch(question)
+            case .fetch(let request): learned = await facts.fetch(request)
             case .act(.begin(let job), _)
             where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
                 // Jobs start only here and between cycles, so this is unreachable. The rules must never assume a job that has not

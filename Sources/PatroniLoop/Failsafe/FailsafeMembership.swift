@@ -41,7 +41,7 @@ final class FailsafeMembership {
     /// The input for the failsafe rules.
     var view: FailsafeView {
         var view = FailsafeView(
-            peers: requiredMembers, promise: lease.current.promise, lastLeader: lastLeader, startedAt: startedAt)
+            peers: requiredMembers, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: startedAt)
         if !steppedDown.isEmpty { view.steppedDownMembers = steppedDown }
         return view
     }
@@ -49,11 +49,11 @@ final class FailsafeMembership {
     /// The cluster state that slots are reconciled with. During a DCS outage, it is the last state that was read, updated with
     /// the positions from failsafe checks (HA-040, HA-042, HA-217).
     var clusterForSlots: Cluster? {
-        let promise = lease.current.promise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
+        let promise = lease.current.failsafePromise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
         if let state = cluster.current { return state.isUnlocked ? promise?.applied(to: state) ?? state : state }
         guard settings.isFailsafeModeEnabled, var last = cluster.lastWithLeader else { return nil }
         if let promise { return promise.applied(to: last) }
-        guard let agreedUntil = lease.current.agreedUntil, now < agreedUntil else { return nil }
+        guard let agreedUntil = lease.current.failsafeAgreedUntil, now < agreedUntil else { return nil }
         for index in last.members.indices where last.members[index].tags.upstream != nil {
             last.members[index].position = positions[last.members[index].name] ?? last.members[index].position
         }
@@ -68,10 +68,10 @@ final class FailsafeMembership {
 
     /// Restores the required members that the previous agent process has saved.
     func restore(_ members: [MemberName: String]) {
-        map = FailsafeMap(confirmed: members.merging([me: config.local.restAPI.apiURL]) { $1 })
+        map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
 
-    func recordCheck(_ answers: FailsafeResponses) { if answers.areUnanimous { positions = answers.positions } }
+    func recordCheck(_ responses: FailsafeResponses) { if responses.areUnanimous { positions = responses.positions } }
 
     func recordStepDown(of leader: MemberName) { if !steppedDown.contains(leader) { steppedDown.append(leader) } }
 
@@ -80,7 +80,7 @@ final class FailsafeMembership {
     func beginUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
         let members = map.nextMap(state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
-        if members == map.confirmed { return nil }
+        if members == map.confirmedMembers { return nil }
         map.recordWrite(members, .unknown(DCSError(.unreachable, "it is being written")))
         return members
     }

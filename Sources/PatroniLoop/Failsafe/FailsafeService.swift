@@ -56,12 +56,12 @@ final class FailsafeService {
         let request = FailsafeRequest(
             name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
             slots: publisher.slotPositions(ownLSN: postgres.primaryLSN))
-        let answers = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
-        for reply in answers.replies { report(reply, from: members[reply.name] ?? "") }
-        let claim = leaseKeeper.extend(with: answers, to: attempt)
-        failsafe.recordCheck(answers)
+        let responses = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
+        for reply in responses.replies { report(reply, from: members[reply.name] ?? "") }
+        let claim = leaseKeeper.extend(with: responses, to: attempt)
+        failsafe.recordCheck(responses)
         board.publish()
-        return .failsafe(answers, claim)
+        return .failsafe(responses, claim)
     }
 
     /// Handles a primary's failsafe request. An acceptance is a promise, so it is recorded before it is returned.

@@ -72,7 +72,7 @@ final class HeartbeatService {
     /// A leader continues until the DCS has accepted a list on which no standby can seal, even if the settings have changed. A
     /// standby might have older settings, or might have taken over already.
     private var isNeeded: Bool {
-        if lease.allowsWrites { return takeoverLists.allowsSealing || allowances.isExposed || suspension.isActive }
+        if lease.allowsWrites { return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isActive }
         return takeoverLists.isSealedFailoverActive && leaderMonitor.leader != nil
     }
 
@@ -126,9 +126,9 @@ final class HeartbeatService {
     private func sendHeartbeat(
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
-        let answer = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.promiseDuration)
-        report(answer, from: member.name)
-        switch answer {
+        let response = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.promiseDuration)
+        report(response, from: member.name)
+        switch response {
         case .promised(let duration):
             takeoverLists.recordPromise(by: member.name, for: duration, sentAt: sent)
             updateSuccessors()
@@ -152,9 +152,9 @@ final class HeartbeatService {
         log.warning("member \"\(name)\" refused a heartbeat: checking whether another member has taken over")
     }
 
-    private func report(_ answer: HeartbeatResponse?, from name: MemberName) {
+    private func report(_ response: HeartbeatResponse?, from name: MemberName) {
         let reason: String
-        switch answer {
+        switch response {
         case .promised:
             if heartbeatFailures.recordSuccess(of: name) { log.info("member \"\(name)\" accepts heartbeats again") }
             return
@@ -177,7 +177,7 @@ final class HeartbeatService {
         let allowances = allowances
         fencing.scheduleSuspension()
         let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverKey == .sync
-        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isExposed && !isSyncInUse { rewriteSyncKey() }
+        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isEarlyTakeoverPossible && !isSyncInUse { rewriteSyncKey() }
         updateSuccessors(force: allowances.successors.step(at: now, me) != .allowWrites)
         if allowances.mustSuspend(at: now, me) { await suspension.suspend() } else { await suspension.resume() }
         await suspension.verify()
@@ -203,7 +203,7 @@ final class HeartbeatService {
         guard list.leader != nil || settings.takeoverKey == .successors, lease.allowsWrites else { return }
         fencing.refreshDeadlines(isSuspended: suspension.isInEffect)
         // If the list has changed its owner or was deleted since a heartbeat carried it, a successor might have taken over.
-        let isUnclaimed = lease.isValid && !allowance.isExposed && cluster.lastKnown?.successor(of: me, in: list) == nil
+        let isUnclaimed = lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.successor(of: me, in: list) == nil
         let desired = takeoverLists.desiredSuccessors
         guard list.isLed(by: me) || isUnclaimed, force || desired != list.with(nil), !isWritingSuccessors else {
             return
@@ -257,7 +257,7 @@ final class HeartbeatService {
         if let rejection { return rejection }
         leaderMonitor.recordHeartbeat(from: leader, version: version)
         startIfNeeded()
-        return .promised(settings.heartbeatPromise)
+        return .promised(settings.heartbeatPromiseDuration)
     }
 
     private func rejection(of leader: MemberName, in state: Cluster) -> HeartbeatResponse? {

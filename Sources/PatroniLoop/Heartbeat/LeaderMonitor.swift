@@ -52,7 +52,7 @@ final class LeaderMonitor {
     func check(isolation: isolated any Actor = #isolation) -> Moment {
         if let due = detector.nextProbe, now >= due { probeLeaderPostgres() }
         wakeOnChange()
-        let deadlines = [detector.nextProbe, detector.nextChange, now + Heartbeat.period]
+        let deadlines = [detector.nextProbe, detector.nextReachabilityChange, now + Heartbeat.period]
         return deadlines.compactMap { $0 }.filter { $0 > now }.min() ?? now + Heartbeat.period
     }
 

@@ -81,7 +81,7 @@ final class SealKeeper {
     /// Stops making promises, writes the seal to disk, and stops the WAL receiver, in that order.
     func seal(_ seal: Seal) async {
         // A heartbeat might have arrived since the rules decided.
-        guard let list = cluster.current?.takeoverList(settings), list.stamp == seal.version,
+        guard let list = cluster.current?.takeoverList(settings), list.qualifiedVersion == seal.version,
             leaderMonitor.allowsSeal(on: list), leaderMonitor.leader == seal.leader
         else { return }
         if current == seal, completedAt != nil { return }

@@ -47,7 +47,7 @@ final class TakeoverLists {
     /// Whether this leader's heartbeats carry a list version. A standby can seal only on a version that a heartbeat has carried.
     var allowsSealing: Bool {
         guard isSealedFailoverActive, settings.takeoverKey == .sync || leaseGuard.hasFencer else { return false }
-        return cluster.lastKnown?.sealingObstacle(settings)?.isEmptyList ?? true
+        return cluster.lastKnown?.sealingObstacle(settings)?.isEmptyTakeoverList ?? true
     }
 
     /// Whether PostgreSQL must be suspended, because a standby might take over.
@@ -112,7 +112,7 @@ final class TakeoverLists {
     }
 
     func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
-        allowances.recordPromise(by: name, for: min(duration, settings.heartbeatPromise), sent: sent)
+        allowances.recordPromise(by: name, for: min(duration, settings.heartbeatPromiseDuration), sent: sent)
     }
 
     /// Returns true if the refusal contradicts a promise that has not expired.

@@ -41,16 +41,16 @@ final class MemberKeyGuard {
 
     var conflict: NameConflict? { detector.conflict }
 
-    var warning: String? { detector.report.flatMap { now - $0.at < Self.warningLifetime ? $0.text(me) : nil } }
+    var warning: String? { detector.otherAgent.flatMap { now - $0.at < Self.warningLifetime ? $0.text(me) : nil } }
 
     /// Checks the state that the cycle has just read. Returns true if this agent is the duplicate.
     func check() -> Bool {
         detector.recordFirstStatus(postgres.status)
         guard let state = cluster.current else { return false }
-        let previous = detector.report
-        let claimsLock = lease.isValid || lease.current.race != nil
+        let previous = detector.otherAgent
+        let claimsLock = lease.isValid || lease.current.raceSnapshot != nil
         detector.observe(state, me: me, claimsLock: claimsLock, at: now, ttl: settings.ttl)
-        if let report = detector.report, report != previous { log.error("\(report.text(me))") }
+        if let report = detector.otherAgent, report != previous { log.error("\(report.text(me))") }
         return detector.conflict == .duplicate
     }
 
@@ -59,7 +59,7 @@ final class MemberKeyGuard {
 
     /// Writes the member key, unless it belongs to another agent.
     func write(_ member: Member, by deadline: Moment) async -> WriteOutcome {
-        guard let value = detector.publication(of: member, over: cluster.current?.member(me)) else { return .conflict }
+        guard let value = detector.memberToPublish(member, replacing: cluster.current?.member(me)) else { return .conflict }
         let outcome = await dcs.publishMember(value.json, by: deadline)
         if outcome.isWritten { detector.recordWrite() }
         return outcome

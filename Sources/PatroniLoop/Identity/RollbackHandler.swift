@@ -61,11 +61,11 @@ final class RollbackHandler {
 
     /// Replaces a "lost" result with "unknown" if a rollback explains it. A renewal can be the first request to reach a restored
     /// DCS. The lease then remains valid, and the next cycle reclaims the lock.
-    func verifyRenewal(_ answer: LeaderLockResponse) async -> LeaderLockResponse {
-        guard case .lostTo = answer, reclaimDeadline != nil else { return answer }
+    func verifyRenewal(_ response: LeaderLockResponse) async -> LeaderLockResponse {
+        guard case .lostTo = response, reclaimDeadline != nil else { return response }
         let known = knownState
-        guard let state = try? await dcs.readNewest(by: now + .seconds(1)), known.isAhead(of: state) else {
-            return answer
+        guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)), known.isAhead(of: state) else {
+            return response
         }
         return .unknown(DCSError(.unavailable, "the DCS has lost recent changes"))
     }

@@ -46,7 +46,7 @@ final class DataDeletionCheck {
         }
         if lease.current.hasPendingRequest { return "this member has asked for the leader key" }
         let state: Cluster
-        do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+        do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
             return "the store doesn't say who leads: \(error)"
         }
         guard let leader = state.leader?.name else { return "nobody leads" }

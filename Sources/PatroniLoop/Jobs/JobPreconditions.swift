@@ -8,13 +8,13 @@ import PatroniSupport
 extension JobToken {
     /// Throws if the job has been cancelled or its lease has expired.
     func requireLeadership(at now: Moment) throws(JobFailure) {
-        if let refusal = refusal(at: now, asPrimary: true) { throw JobFailure(refusal) }
+        if let refusal = reasonToAbort(at: now, asPrimary: true) { throw JobFailure(refusal) }
     }
 }
 
 extension ClusterSettings {
     /// Returns the remote primary of a standby cluster.
-    func requireRemoteSource() throws(JobFailure) -> RemoteSource {
+    func requireRemoteSource() throws(JobFailure) -> StandbyClusterSource {
         guard let standbyCluster else { throw JobFailure("standby_cluster is not configured any more") }
         return standbyCluster
     }

@@ -87,7 +87,7 @@ final class Promoter {
             }
             let start = now
             // The script, the DCS or the whole host might have been frozen for longer than the lease.
-            let refusal = step.needsLease ? JobToken.current.refusal(at: start, asPrimary: true) : nil
+            let refusal = step.needsLease ? JobToken.current.reasonToAbort(at: start, asPrimary: true) : nil
             let event = if let refusal { Promotion.Event.refused(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
@@ -96,11 +96,11 @@ final class Promoter {
 
     private func execute(_ step: Promotion.Step, isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         switch step {
-        case .armGuards: return await leaseGuard.obstacle.map { .guardsMissing($0) } ?? .guardsArmed
-        case .runScript: return await callbacks.runPrePromote().map { .scriptFailed($0) } ?? .scriptEnded
+        case .armGuards: return await leaseGuard.promotionObstacle.map { .guardsMissing($0) } ?? .guardsArmed
+        case .runPrePromoteScript: return await callbacks.runPrePromote().map { .scriptFailed($0) } ?? .scriptEnded
         case .verifyInDCS: return await verifyRace()
         case .writeSync(let state, let version): return await claimSyncKey(state, ifVersion: version)
-        case .setNames(let names): return await setInitialNames(names)
+        case .setSynchronousStandbyNames(let names): return await setInitialNames(names)
         case .claimTimeline: return await claimTimeline()
         case .promote(let claim): return await promoteServer(claim)
         case .stopServer:
@@ -125,22 +125,22 @@ final class Promoter {
     /// this member holds the lock.
     private func verifyRace(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         var state = cluster.lastKnown
-        if let race = lease.current.race, race.needsVerification {
+        if let race = lease.current.raceSnapshot, race.needsVerification {
             let newest: Cluster
-            do throws(DCSError) { newest = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+            do throws(DCSError) { newest = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
                 return .dcsUnreachable(error)
             }
             if let change = race.change(in: newest) { return .interveningLeader(change) }
             leaseKeeper.record(.raceVerified)
             state = newest
-            if let refusal = JobToken.current.refusal(at: now, asPrimary: true) { return .refused(refusal) }
+            if let refusal = JobToken.current.reasonToAbort(at: now, asPrimary: true) { return .refused(refusal) }
         }
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
-        let sync = (lease.current.race?.sync ?? cluster.current?.sync ?? .none).publishable(isReady: syncPlanner.hasPreparedNames)
+        let sync = (lease.current.raceSnapshot?.sync ?? cluster.current?.sync ?? .none).publishable(isReady: syncPlanner.hasPreparedNames)
         return .noInterveningLeader(
-            Promotion.Terms(
-                me: me, settings: settings, sync: sync, canWaitForAny: postgres.status.running?.version ?? 0 >= 100_000)
+            Promotion.SynchronousInputs(
+                me: me, settings: settings, sync: sync, supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000)
         )
     }
 
@@ -152,7 +152,7 @@ final class Promoter {
         var state = initial
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
-            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isExposed { return nil }
+            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isEarlyTakeoverPossible { return nil }
             guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
             let own = takeoverLists.desiredSuccessors
             let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsDeadline())
@@ -161,7 +161,7 @@ final class Promoter {
             case .written: return nil
             case .unknown(let failure): return .dcsUnreachable(failure)
             case .conflict:
-                do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
                     return .dcsUnreachable(error)
                 }
             }
@@ -172,7 +172,7 @@ final class Promoter {
     private func claimSyncKey(
         _ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation
     ) async -> Promotion.Event {
-        if lease.current.race?.takeoverSync == state {
+        if lease.current.raceSnapshot?.takeoverSync == state {
             syncPlanner.recordWrite(.written(nil))
             return .syncWritten(.written(nil), isOurs: true)
         }
@@ -186,14 +186,14 @@ final class Promoter {
 
     private func setInitialNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else {
-            return await syncReplication.restoreConfiguredNames() ? .namesSet : .namesNotSet("they stay as they were")
+            return await syncReplication.restoreConfiguredNames() ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
             // The configuration of a standby that was found running cannot be written until its upstream has been set once.
             if settings.isSynchronousModeStrict { try? await replication.follow(.nobody, restart: false) }
-            return .namesNotSet(error.explanation)
+            return .standbyNamesNotSet(error.explanation)
         }
-        return .namesSet
+        return .standbyNamesSet
     }
 
     /// Reserves the next timeline ID. The DCS rejects a claim that is based on a stale read, in which case the claim is retried.
@@ -202,15 +202,15 @@ final class Promoter {
         var state = cluster.current
         for _ in 0..<3 {
             let claim = TimelineClaim(
-                own: postgres.status.running?.timeline ?? Timeline(1), in: state,
+                currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
                 wasStandbyCluster: memory.role == .standbyLeader)
-            switch await dcs.claimTimeline(claim.new, after: state?.claimedTimeline, by: lease.dcsDeadline()) {
+            switch await dcs.claimTimeline(claim.newTimeline, after: state?.claimedTimeline, by: lease.dcsDeadline()) {
             case .written:
-                cluster.recordClaim(of: claim.new)
+                cluster.recordClaim(of: claim.newTimeline)
                 return .timelineClaimed(claim)
             case .unknown(let failure): return .timelineNotClaimed("\(failure)")
             case .conflict:
-                do throws(DCSError) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
                     return .timelineNotClaimed("\(error)")
                 }
             }

@@ -49,7 +49,7 @@ final class FencingController {
     func scheduleSuspension() {
         // A time in the past would make the fencer conclude that the host has slept through it.
         let takeover = takeoverLists.allowances.earliestTakeover(from: me)
-        leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.margin) })
+        leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
 
     func cancelScheduledSuspension() { leaseGuard.setSuspensionDeadline(nil) }
@@ -59,9 +59,9 @@ final class FencingController {
         guard let fencing = leaseGuard.takeFencingEvent() else { return }
         let age = now - fencing.at
         log.error(
-            "the fencer ended PostgreSQL \(age.preciseDescription) ago (\(fencing.processes) processes): another member could lead and this agent had not stopped it"
+            "the fencer ended PostgreSQL \(age.preciseDescription) ago (\(fencing.terminatedProcessCount) processes): another member could lead and this agent had not stopped it"
         )
-        flightRecord.record(.fenced(processes: fencing.processes, ago: age))
+        flightRecord.record(.fenced(processes: fencing.terminatedProcessCount, ago: age))
     }
 
     /// With asynchronous replication, a primary whose agent has died would acknowledge writes after its successor's promotion.

@@ -80,16 +80,16 @@ final class LeaderLockClient {
             return await dcs.renewLeader(reporting: status, by: deadline)
         }
         pendingRequest = request
-        var answer = await request.value
+        var response = await request.value
         pendingRequest = nil
-        if case .renew = kind { answer = await rollback.verifyRenewal(answer) }
-        return (answer, takeover)
+        if case .renew = kind { response = await rollback.verifyRenewal(response) }
+        return (response, takeover)
     }
 
     /// Updates the cached cluster state, which predates the response. A shutdown or switchover that follows must find a lock to
     /// release.
     func recordSuccess(
-        of attempt: LeaderLease.Request, takeover: Takeover?, isolation: isolated any Actor = #isolation
+        of attempt: LeaderLease.LockRequest, takeover: Takeover?, isolation: isolated any Actor = #isolation
     ) {
         cluster.recordLockHeld(by: me)
         if let takeover { recordTakeover(takeover) }
@@ -140,8 +140,8 @@ extension DCSClient {
         if case .written(let version?) = await writeSuccessors(
             list, ifVersion: restored.successors.version, by: deadline)
         {
-            let answer = await takeOver(from: holder, writing: list, ifVersion: version, by: deadline)
-            if answer != .lostTo(nil) { return answer }
+            let response = await takeOver(from: holder, writing: list, ifVersion: version, by: deadline)
+            if response != .lostTo(nil) { return response }
         }
         return .unknown(DCSError(.unavailable, "could not reclaim the leader lock from \"\(holder)\""))
     }

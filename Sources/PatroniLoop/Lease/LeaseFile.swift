@@ -48,7 +48,7 @@ final class LeaseFile {
     }
 
     /// Excludes the current claim from the file until a renewal replaces it.
-    func distrustCurrentClaim() { distrustedClaim = lease.current.claim }
+    func distrustCurrentClaim() { distrustedClaim = lease.current.currentLease }
 
     /// Updates the file without making the caller wait for the disk.
     func saveInBackground(isolation: isolated any Actor = #isolation) {
@@ -82,9 +82,9 @@ final class LeaseFile {
     /// Nil if the next agent process must not continue the lease. With sealed failover, a standby can take over before the lease
     /// expires.
     private var desiredContent: PersistedLease? {
-        guard let expiry = lease.expiry, lease.current.claim != distrustedClaim,
+        guard let expiry = lease.expiry, lease.current.currentLease != distrustedClaim,
             case .initialized = postgres.latest.directory,
-            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil, !takeoverLists.allowances.isExposed
+            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil, !takeoverLists.allowances.isEarlyTakeoverPossible
         else { return nil }
         return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.requiredMembers)
     }

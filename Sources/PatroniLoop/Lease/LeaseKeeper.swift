@@ -31,7 +31,7 @@ final class LeaseStatus {
     var isValid: Bool { current.isValid(at: now) }
 
     /// When the lease expires or has expired. Nil if this member does not claim the leader lock.
-    var expiry: Moment? { if case .held(let until) = current.claim { until } else { nil } }
+    var expiry: Moment? { if case .held(let until) = current.currentLease { until } else { nil } }
 
     /// Whether this member is allowed to accept writes. In maintenance mode a primary needs no lease.
     var allowsWrites: Bool { isValid || settings.isPaused && memory.role == .primary }
@@ -115,9 +115,9 @@ final class LeaseKeeper {
             return (.lostTo(lease.current.isReleasing ? nil : lease.failsafeLeader), .none)
         }
         let ttl = settings.ttl
-        let (answer, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
+        let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
         // The response is void if the lease was abandoned while the request was in flight.
-        guard let outcome = update({ $0.record(answer, for: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
+        guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
         switch outcome {
         case .held:
             if case .sync(let state, let sealed, _)? = takeover { update { $0.recordTakeover(state, from: sealed) } }
@@ -129,7 +129,7 @@ final class LeaseKeeper {
         case .unknown(let failure):
             log.warning("the store did not confirm the leader key: \(failure)")
         }
-        return (outcome, lease.current.claim)
+        return (outcome, lease.current.currentLease)
     }
 
     /// Renews the lock until the returned task is cancelled. A shutdown can outlast the lease, and no replica must be promoted
@@ -187,9 +187,9 @@ final class LeaseKeeper {
 
     /// Extends the lease if all members have accepted this leader. The extension is counted from the start of `attempt`.
     func extend(
-        with answers: FailsafeResponses, to attempt: LeaderLease.Request, isolation: isolated any Actor = #isolation
+        with responses: FailsafeResponses, to attempt: LeaderLease.LockRequest, isolation: isolated any Actor = #isolation
     ) -> Lease {
-        update { [now, settings] in $0.record(answers, for: attempt, at: now, settings) }
+        update { [now, settings] in $0.record(responses, for: attempt, at: now, settings) }
     }
 
     /// Commits this member not to request the leader lock until the promise expires.
@@ -266,9 +266,9 @@ final class LeaseKeeper {
     {
         let previous = lease.current
         let result = change(&lease.current)
-        let isClaimChanged = lease.current.claim != previous.claim
+        let isClaimChanged = lease.current.currentLease != previous.currentLease
         if isClaimChanged {
-            witness?.didUpdateLease(to: lease.current.claim)
+            witness?.didUpdateLease(to: lease.current.currentLease)
             // After the agent was frozen, the response to a renewal can revive an expired lease. The standbys' promises must then
             // limit writes again.
             heartbeats.startIfNeeded()

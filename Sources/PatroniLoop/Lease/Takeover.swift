@@ -24,7 +24,7 @@ enum Takeover: Sendable {
             self = .sync(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
             let sealed = cluster.sealedSyncState(including: me).publishable(isReady: hasStandbyNames)
-            let terms = Promotion.Terms(me: me, settings: settings, sync: sealed, canWaitForAny: true)
+            let terms = Promotion.SynchronousInputs(me: me, settings: settings, sync: sealed, supportsQuorumCommit: true)
             self = .sync(terms.nextSync, sealed: sealed, version: version)
         }
     }

@@ -85,7 +85,7 @@ final class UpgradeCoordinator {
     /// the member keeps reporting its state.
     func resolveInterruptedUpgrade(isolation: isolated any Actor = #isolation) async -> Bool {
         guard jobs.isIdle, let converted = postgres.latest.convertedDatabase, cluster.current != nil,
-            let state = try? await dcs.readNewest(by: lease.dcsDeadline())
+            let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline())
         else { return false }
         do throws(JobFailure) {
             switch MajorUpgrade.leftoverAction(for: converted, by: state.upgrade) {
@@ -155,7 +155,7 @@ final class UpgradeCoordinator {
         (committed.oldTimeline, committed.advice) = (result.oldTimeline, result.advice)
         // Commit point: after this DCS write the old cluster must never start.
         _ = try await upgradePlan.advance(plan, to: committed)
-        for text in result.advice { log.warning("upgrade to PostgreSQL \(plan.version): \(text)") }
+        for text in result.advice { log.warning("upgrade to PostgreSQL \(plan.targetVersion): \(text)") }
     }
 
     /// Restores the old cluster. A completely converted cluster is kept, because the commit might have reached the DCS.
@@ -173,7 +173,7 @@ final class UpgradeCoordinator {
 
     /// A switchover that was requested during the upgrade would promote a member that still has the old cluster.
     private func cancelPendingSwitchover() async {
-        guard let request = (try? await dcs.readNewest(by: lease.dcsDeadline()))?.failover,
+        guard let request = (try? await dcs.readLatestCluster(by: lease.dcsDeadline()))?.failover,
             request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true
         else { return }
         log.warning("cancelling the pending \(request.operationName): no other member has the upgraded cluster yet")

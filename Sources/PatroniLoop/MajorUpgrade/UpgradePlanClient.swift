@@ -33,7 +33,7 @@ final class UpgradePlanClient {
     private var now: Moment { time.now }
 
     func read() async throws(JobFailure) -> MajorUpgrade? {
-        do throws(DCSError) { return try await dcs.readNewest(by: lease.dcsDeadline()).upgrade } catch {
+        do throws(DCSError) { return try await dcs.readLatestCluster(by: lease.dcsDeadline()).upgrade } catch {
             throw JobFailure("the store doesn't tell the plan: \(error)")
         }
     }
@@ -46,7 +46,7 @@ final class UpgradePlanClient {
             if Task.isCancelled { throw JobFailure("the upgrade was cancelled") }
             if case .written = await dcs.writeUpgrade(next, over: current, by: lease.dcsDeadline()) { break }
             // The write might have succeeded even though its response was lost.
-            if let state = try? await dcs.readNewest(by: lease.dcsDeadline()) {
+            if let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline()) {
                 if state.upgrade == next { break }
                 if state.upgrade != current {
                     throw JobFailure("another member or the operator has changed the plan of the upgrade")
@@ -54,13 +54,13 @@ final class UpgradePlanClient {
             }
             await time.sleep(until: now + .milliseconds(200))
         }
-        log.warning("upgrade to PostgreSQL \(next.version): \(next.text)")
+        log.warning("upgrade to PostgreSQL \(next.targetVersion): \(next.text)")
         return next
     }
 
     /// Marks the upgrade as failed before its commit point. A member that has lost the leader lock leaves the plan to its successor.
     func reportFailure(_ reason: String) async {
-        guard JobToken.current.refusal(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.needsConversion,
+        guard JobToken.current.reasonToAbort(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.needsConversion,
             plan.leader == me
         else { return }
         _ = await dcs.writeUpgrade(plan.failed(reason), over: plan, by: lease.dcsDeadline())

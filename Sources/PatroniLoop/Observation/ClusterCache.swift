@@ -62,7 +62,7 @@ final class ClusterCache {
 
     func recordClaim(of timeline: Timeline) {
         current?.claimedTimeline = timeline
-        rollbackDetector.recordClaim(timeline)
+        rollbackDetector.recordClaimedTimeline(timeline)
     }
 
     func recordWrite(_ successors: TakeoverList) {

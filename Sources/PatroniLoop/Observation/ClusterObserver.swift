@@ -66,7 +66,7 @@ final class ClusterObserver {
         let (known, start) = (rollback.knownState, now)
         var state = try await read(by: deadline)
         if known.isAhead(of: state) {
-            state = try await dcs.readNewest(by: deadline)
+            state = try await dcs.readLatestCluster(by: deadline)
             if known.isAhead(of: state) { rollback.recordRollback(to: state, requestedAt: start) }
         }
         cluster.trackVersions(in: state, me: me, at: now, ttl: settings.ttl)
@@ -76,11 +76,11 @@ final class ClusterObserver {
     /// Uses the watch cache while the cluster is stable. After a DCS outage, in a leader race and during a promotion, the state
     /// is read from the DCS servers.
     private func read(by deadline: Moment) async throws(DCSError) -> Cluster {
-        if cluster.current != nil, lease.current.race == nil, !jobs.isPromoting {
+        if cluster.current != nil, lease.current.raceSnapshot == nil, !jobs.isPromoting {
             let cached = try await dcs.readCluster(by: deadline)
             if isStable(cached) { return cached }
         }
-        return try await dcs.readNewest(by: deadline)
+        return try await dcs.readLatestCluster(by: deadline)
     }
 
     /// Returns true if the leader is unchanged and responding, the lease is consistent with it, and no failover is requested.
@@ -96,7 +96,7 @@ final class ClusterObserver {
         async
     {
         if state.warnings != cluster.current?.warnings {
-            for complaint in state.warnings { log.warning("In the store: \(complaint)") }
+            for problem in state.warnings { log.warning("In the store: \(problem)") }
         }
         cluster.recordRead(state, at: time.wallTime)
         leaseKeeper.observe(state)

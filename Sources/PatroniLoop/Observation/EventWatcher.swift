@@ -38,7 +38,7 @@ final class EventWatcher {
     func start(isolation: isolated any Actor = #isolation) -> [Task<Void, Never>] {
         let changes = dcs.changes
         let dcsWatch = Task { for await change in changes { handle(change, isolation: isolation) } }
-        let exits = monitor.exits
+        let exits = monitor.changeEvents
         let postmasterWatch = Task { [wakeUp] in for await _ in exits { wakeUp.wake(.postgres) } }
         return [dcsWatch, postmasterWatch]
     }

@@ -35,14 +35,14 @@ final class SlotMaintenance {
     private var now: Moment { time.now }
 
     func reconcile(isolation: isolated any Actor = #isolation) {
-        guard let state = failsafe.clusterForSlots, postgres.status.running.map({ $0.refusal == nil }) == true,
+        guard let state = failsafe.clusterForSlots, postgres.status.running.map({ $0.loginRefusal == nil }) == true,
             !settings.isPaused || lease.isValid, settings.useSlots, jobs.isIdle || jobs.isPromoting, !isReconciling
         else { return }
         isReconciling = true
         let isLeader = state.leader?.name == me
         let desired = SlotRequirements(
             cluster: state, me: me, tags: config.local.tags, settings: settings, isLeader: isLeader,
-            mayCleanHorizons: !state.isUnlocked && (!isLeader || postgres.status.isPrimary))
+            mayDropSlotsHoldingBackVacuum: !state.isUnlocked && (!isLeader || postgres.status.isPrimary))
         Task {
             _ = isolation
             await slots.reconcileSlots(desired, by: now + .seconds(5))

@@ -25,7 +25,7 @@ final class SyncPlanner {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    var lastWrittenVersion: KeyVersion? { plan.lastWritten }
+    var lastWrittenVersion: KeyVersion? { plan.lastWrittenVersion }
     /// Whether this leader has attempted a change since the last reset.
     var hasAttemptedChange: Bool { plan.hasAttemptedWrite }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
@@ -33,9 +33,9 @@ final class SyncPlanner {
 
     /// Returns the next step towards the desired state, and logs the standbys that have newly become a problem.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
-        let view = SynchronousReplication.View(
+        let view = SynchronousReplication.StepInput(
             me: me, settings: settings, members: cluster.members, sync: cluster.sync, status: status, now: now,
-            graceUntil: graceUntil)
+            reconnectDeadline: graceUntil)
         let previous = plan
         let step = plan.step(view)
         for stream in status.streams where plan.stallDetector.isStalled(stream.name) {

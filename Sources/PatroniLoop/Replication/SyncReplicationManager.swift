@@ -79,7 +79,7 @@ final class SyncReplicationManager {
             guard settings.managesSynchronousStandbys || !state.sync.isEmpty || syncPlanner.hasAttemptedChange else {
                 return await restoreConfiguredNames() ? nil : .seconds(1)
             }
-            if settings.isSynchronous, takeoverLists.allowances.successors.isExposed { return .milliseconds(100) }
+            if settings.isSynchronous, takeoverLists.allowances.successors.isEarlyTakeoverPossible { return .milliseconds(100) }
             guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
                 return postgres.retryDelay(loopWait: settings.loopWait)
             }
@@ -104,7 +104,7 @@ final class SyncReplicationManager {
         async -> WriteOutcome
     {
         // `/sync` guarantees that no acknowledged commit is lost, which a takeover through `successors` would violate.
-        if !state.isEmpty, takeoverLists.allowances.successors.isExposed {
+        if !state.isEmpty, takeoverLists.allowances.successors.isEarlyTakeoverPossible {
             return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsDeadline())
@@ -116,7 +116,7 @@ final class SyncReplicationManager {
 
     /// Writes and logs one step. Returns false if the DCS must be read again before the next step.
     private func publish(
-        _ state: SyncState, replacing old: SyncState, because cause: SynchronousReplication.Cause,
+        _ state: SyncState, replacing old: SyncState, because cause: SynchronousReplication.SyncWriteReason,
         isolation: isolated any Actor = #isolation
     ) async -> Bool {
         switch await writeSyncKey(state, ifVersion: old.version) {
@@ -198,7 +198,7 @@ final class SyncReplicationManager {
     /// names, which can take minutes. No names are set if no standby would remain, because commits would hang for just as long.
     /// No names are set in maintenance mode either, because no agent would maintain them after a manual promotion.
     private func prepareStandby() async {
-        guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.refusal == nil,
+        guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.loginRefusal == nil,
             let state = cluster.current
         else { return }
         var names = SynchronousStandbyNames.configured
@@ -206,9 +206,9 @@ final class SyncReplicationManager {
             // Only a synchronous standby can be promoted. `/sync` is briefly empty after a failover, so the other standbys keep
             // their names instead of changing them twice.
             guard settings.isPaused || state.sync.hasStandby(me) else { return }
-            let terms = Promotion.Terms(
-                me: me, settings: settings, sync: state.sync, canWaitForAny: standby.version >= 100_000)
-            names = .managed(settings.isPaused ? nil : terms.firstNames.text)
+            let terms = Promotion.SynchronousInputs(
+                me: me, settings: settings, sync: state.sync, supportsQuorumCommit: standby.version >= 100_000)
+            names = .managed(settings.isPaused ? nil : terms.initialStandbyNames.text)
         }
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(names, by: now + Timeouts.query)
@@ -240,7 +240,7 @@ final class SyncReplicationManager {
             switch await writeSyncKey(state, ifVersion: current.version) {
             case .written: return state
             case .conflict:
-                guard let newest = try? await dcs.readNewest(by: lease.dcsDeadline()) else { return nil }
+                guard let newest = try? await dcs.readLatestCluster(by: lease.dcsDeadline()) else { return nil }
                 current = newest.sync
             case .unknown: return nil
             }
@@ -263,7 +263,7 @@ final class SyncReplicationManager {
     private var minimalNames: SynchronousNames { settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
 }
 
-extension SynchronousReplication.Cause {
+extension SynchronousReplication.SyncWriteReason {
     fileprivate func logMessage(me: MemberName, from old: SyncState, to new: SyncState) -> String {
         func list(_ state: SyncState) -> String { "[" + state.standbys.map { "'\($0)'" }.joined(separator: ", ") + "]" }
         switch self {

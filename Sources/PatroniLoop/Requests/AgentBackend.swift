@@ -32,7 +32,7 @@ package struct AgentBackend: APIBackend {
 
     package func flightLog() async -> FlightLog { await agent.flightLog }
 
-    package func losses() async -> [LostTail] { await ports.server.lostWAL.losses(by: ports.time.now + .seconds(5)) }
+    package func divergedWALRecords() async -> [DivergedWAL] { await ports.server.lostWAL.divergedWALRecords(by: ports.time.now + .seconds(5)) }
 
     package func lostChanges() async -> [LostChanges] {
         await ports.server.lostWAL.lostChanges(by: ports.time.now + .seconds(50))
@@ -70,8 +70,8 @@ package struct AgentBackend: APIBackend {
         await ports.peers.status(of: members, by: ports.time.now + .seconds(2))
     }
 
-    package func page(_ path: String, of member: Member) async -> JSON? {
-        await ports.peers.page(path, of: member, by: ports.time.now + .seconds(2))
+    package func fetchJSON(_ path: String, from member: Member) async -> JSON? {
+        await ports.peers.fetchJSON(path, from: member, by: ports.time.now + .seconds(2))
     }
 
     package func restart(_ request: RestartRequest) async -> RestartOutcome { await agent.restart(request) }
@@ -88,11 +88,11 @@ package struct AgentBackend: APIBackend {
         return await agent.reinitialize(force: force, fromLeader: fromLeader)
     }
 
-    package func checkUpgrade(_ question: UpgradeRequest) async -> UpgradeReport {
-        await agent.rehearseUpgrade(question)
+    package func checkUpgrade(_ request: UpgradeRequest) async -> UpgradeReport {
+        await agent.rehearseUpgrade(request)
     }
 
-    package func handle(_ notice: CitusNotice) async { await agent.handleCitusNotice(notice) }
+    package func handle(_ notice: CitusWorkerNotification) async { await agent.handleCitusNotice(notice) }
     package func simulateFailure() async -> String? { await agent.startDrill() }
 
     package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent { await agent.handleFailsafe(notice) }

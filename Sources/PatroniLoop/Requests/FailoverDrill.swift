@@ -79,7 +79,7 @@ final class FailoverDrill {
         guard let deadline else { return }
         while now < deadline, !requests.isShuttingDown {
             board.recordCycleStart(at: now)
-            let leader = try? await dcs.readNewest(by: now + .seconds(1)).leader?.name
+            let leader = try? await dcs.readLatestCluster(by: now + .seconds(1)).leader?.name
             if let leader, leader != me { break }
             await time.sleep(until: now + .milliseconds(500))
         }

@@ -59,11 +59,11 @@ final class CycleReporter {
 
     /// Adds a finished cycle to the flight record if it has changed something.
     func record(
-        _ record: CycleRecord, of cycle: Cycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
+        _ record: CycleRecord, of cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
     ) {
         var record = record
         record.took = now - record.began
-        let hasChanges = flightRecord.recordCycle(record, role: cycle.memory.role)
+        let hasChanges = flightRecord.recordCycle(record, role: cycle.ruleState.role)
         if let warning = rateLimiter.recordCycle(startedAt: record.began, hasChanges: hasChanges) {
             log.warning("\(warning)")
         }
@@ -71,11 +71,11 @@ final class CycleReporter {
     }
 
     /// While the cluster has no leader, reports why each member cannot be promoted.
-    private func reportElection(in cycle: Cycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
+    private func reportElection(in cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
         if case .cluster(let state) = cycle.observation.dcs, !state.isUnlocked {
             return flightRecord.recordElection(nil)
         }
-        let situation = Situation(cycle.observation, cycle.memory, cycle.facts)
+        let situation = Situation(cycle.observation, cycle.ruleState, cycle.facts)
         guard let report = ElectionReport(situation, end: reason) else { return flightRecord.recordElection(nil) }
         if cycle.facts.peers != nil { return flightRecord.recordElection(report) }
         // The rules have decided without the other members' status, but the report needs it.

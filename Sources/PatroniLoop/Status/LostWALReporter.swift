@@ -36,7 +36,7 @@ final class LostWALReporter {
     func loadInBackground(isolation: isolated any Actor = #isolation) {
         Task {
             _ = isolation
-            let loss = await lostWAL.losses(by: now + .seconds(10)).first
+            let loss = await lostWAL.divergedWALRecords(by: now + .seconds(10)).first
             if board.lostWAL == nil { board.recordLostWAL(loss) }
         }
     }
@@ -52,19 +52,19 @@ final class LostWALReporter {
         let jobStart = time.wallTime + (.zero - duration - .seconds(1))
         Task {
             _ = isolation
-            let loss = await lostWAL.losses(by: now + .seconds(10)).first
+            let loss = await lostWAL.divergedWALRecords(by: now + .seconds(10)).first
             isChecking = false
             if let loss, loss != board.lostWAL { report(loss, jobStart: jobStart) }
         }
     }
 
-    private func report(_ loss: LostTail, jobStart: WallTime) {
+    private func report(_ loss: DivergedWAL, jobStart: WallTime) {
         // A known loss changes when its table names are resolved, which is not reported again.
-        let isNew = loss.at >= jobStart && board.lostWAL?.isSame(as: loss) != true
+        let isNew = loss.discardedAt >= jobStart && board.lostWAL?.isSame(as: loss) != true
         board.recordLostWAL(loss)
         board.publish()
         guard isNew else { return }
-        flightRecord.record(.lost(loss.summary))
+        flightRecord.record(.transactionsLost(loss.summary))
         if loss.loss?.isEmpty == true { return }
         // This member sends the notification itself, because the leader cannot detect the loss.
         var notice = Notice(.transactionsLost, me, loss.summary)

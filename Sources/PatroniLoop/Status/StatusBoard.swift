@@ -10,7 +10,7 @@ import PatroniSupport
 final class StatusBoard {
     private var counts = StatusSnapshot.SealingCounts()
     /// The most recent WAL that this member had to discard.
-    private(set) var lostWAL: LostTail?
+    private(set) var lostWAL: DivergedWAL?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -63,25 +63,25 @@ final class StatusBoard {
 
     func countTakeover() { counts.takeovers += 1 }
     func countSuspension() { counts.suspensions += 1 }
-    func recordLostWAL(_ loss: LostTail?) { lostWAL = loss }
+    func recordLostWAL(_ loss: DivergedWAL?) { lostWAL = loss }
 
     private var snapshot: StatusSnapshot {
         let server = postgres.latest
         let control: ControlData? = if case .initialized(let control) = server.directory { control } else { nil }
         var snapshot = StatusSnapshot(
-            name: me, scope: config.local.scope, version: PatroniVersion.text, state: memberStatus.state,
-            role: memberStatus.role, server: memberStatus.serverStatus, serverSeen: postgres.observedAt,
+            name: me, scope: config.local.scope, patroniVersion: PatroniVersion.text, state: memberStatus.state,
+            role: memberStatus.role, server: memberStatus.serverStatus, serverObservedAt: postgres.observedAt,
             sharedTimeline: memberStatus.sharedTimeline, systemIdentifier: control?.systemIdentifier,
             pendingRestartReason: server.pendingRestart.isEmpty ? nil : server.pendingRestart,
             scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
             dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.published,
-            failsafeUntil: [lease.current.agreedUntil, lease.current.promise?.until].compactMap { $0 }.max(),
+            failsafeUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }.max(),
             tags: Tags(config.local.tags.published), leaderUntil: lease.expiry,
-            nextCycle: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.failureReason != nil)
-        snapshot.program = .current
+            nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.stepDownReason != nil)
+        snapshot.programVersion = .current
         snapshot.conditions = server.conditions
         snapshot.slotProblems = server.slotProblems
-        snapshot.sealing = counts
+        snapshot.sealedFailoverCounts = counts
         // The leader's own member key in the cached cluster state is up to two cycles old.
         if let names = heartbeatFailures.reportedMembers,
             let own = cluster.current?.members.firstIndex(where: { $0.name == me })
@@ -89,12 +89,12 @@ final class StatusBoard {
             snapshot.cluster?.members[own].sealing?.unresponsiveMembers = names
         }
         snapshot.otherGroupMembers = citusCoordinator.workerMembers
-        snapshot.failsafeLeader = lease.current.promise?.leader
+        snapshot.failsafeLeader = lease.current.failsafePromise?.leader
         snapshot.duplicateWarning = duplicates.warning
-        snapshot.loss = lostWAL
-        snapshot.lastCluster = cluster.lastWithLeader
+        snapshot.lastDivergedWAL = lostWAL
+        snapshot.lastClusterWithLeader = cluster.lastWithLeader
         let backlog = host.logBacklog
-        (snapshot.logQueueSize, snapshot.logRecordsLost) = (backlog.waiting, backlog.lost)
+        (snapshot.logQueueSize, snapshot.logRecordsLost) = (backlog.queuedLineCount, backlog.droppedLineCount)
         return snapshot
     }
 }

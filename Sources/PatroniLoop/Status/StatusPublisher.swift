@@ -107,9 +107,9 @@ final class StatusPublisher {
         member.awaitsCheckpoint = server.awaitsCheckpoint && memberStatus.role == .primary
         member.tags = syncOptOut.isRequested ? local.tags.withoutSynchronous : local.tags
         member.isPaused = settings.isPaused
-        member.guards = leaseGuard.summary
+        member.fencingMechanisms = leaseGuard.summary
         member.sealing = seals.publishedState
-        member.upgradeProtocol = MajorUpgrade.protocolVersion
+        member.upgradeProtocolVersion = MajorUpgrade.protocolVersion
         if lease.isValid { member.sealing?.unresponsiveMembers = heartbeatFailures.reportedMembers }
         member.pendingRestart = !server.pendingRestart.isEmpty
         member.pendingRestartReason = server.pendingRestart.isEmpty ? nil : server.pendingRestart
@@ -179,7 +179,7 @@ final class StatusPublisher {
     /// over, so that it does not overwrite another leader's position.
     private var leaderLSN: LSN? {
         postgres.primaryLSN
-            ?? (memory.role == .standbyLeader && lease.current.race == nil ? postgres.status.running?.position : nil)
+            ?? (memory.role == .standbyLeader && lease.current.raceSnapshot == nil ? postgres.status.running?.position : nil)
     }
 
     /// Publishes the members that must accept this leader in failsafe mode. Other members are not allowed to take over (HA-212).

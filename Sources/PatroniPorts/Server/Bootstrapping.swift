@@ -12,7 +12,7 @@ package protocol Bootstrapping: Sendable {
     /// Creates a replica of `source`. If `source` is nil, only replica creation methods that need no source are used.
     func clone(from source: Member?) async throws(JobFailure)
     /// Creates a replica of the primary that this standby cluster follows (HA-057).
-    func clone(from remote: RemoteSource) async throws(JobFailure)
+    func clone(from remote: StandbyClusterSource) async throws(JobFailure)
     /// Creates a replica of `leader` with a base backup, regardless of the configured methods (HA-159).
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure)
     /// Returns whether a configured replica creation method works from a backup alone (HA-065).

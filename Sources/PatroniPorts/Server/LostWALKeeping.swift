@@ -9,7 +9,7 @@ package protocol LostWALKeeping: Sendable {
     /// directory is removed.
     func preserveLostWAL(comparedWith leader: Upstream) async
     /// Returns the diverged WAL tails recorded on this member, newest first.
-    func losses(by deadline: Moment) async -> [LostTail]
+    func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL]
     /// Returns the individual transactions of each recorded tail whose WAL was preserved.
     func lostChanges(by deadline: Moment) async -> [LostChanges]
 }

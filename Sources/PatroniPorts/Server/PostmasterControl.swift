@@ -8,7 +8,7 @@ import PatroniSupport
 package protocol PostmasterControl: Sendable {
     /// Starts the server and waits until it accepts connections. If `timeout` passes first, the server continues to start and the
     /// method returns normally.
-    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure)
+    func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure)
     /// Stops the server and waits for it to exit. Stopping a stopped server succeeds.
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure)
     /// Runs `CHECKPOINT` and waits for it to complete.
@@ -32,7 +32,7 @@ package protocol PostmasterControl: Sendable {
 }
 
 /// The role in which the server starts.
-package enum ServerStart: Sendable {
+package enum StartupRole: Sendable {
     case primary
     case standby(Upstream)
 }

@@ -26,7 +26,7 @@ package protocol ReplicationControl: Sendable {
 package enum Upstream: Sendable, Equatable {
     case nobody
     case member(Member)
-    case remote(RemoteSource)
+    case remote(StandbyClusterSource)
 
     package init(member: Member?) { self = member.map(Upstream.member) ?? .nobody }
     package var member: Member? { if case .member(let member) = self { member } else { nil } }

@@ -8,7 +8,7 @@ import PatroniSupport
 /// Reports the state of the local server and its data directory.
 package protocol ServerMonitoring: Sendable {
     /// Yields when a new cycle might find a change, for example after the postmaster has exited or a slot has been created.
-    var exits: AsyncStream<Void> { get }
+    var changeEvents: AsyncStream<Void> { get }
 
     /// Returns the state of the data directory and the server. A replica that is not on `leaderTimeline` is queried twice.
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation

@@ -20,16 +20,16 @@ package struct SlotRequirements: Sendable {
     package var settings: ClusterSettings
     package var isLeader: Bool
     /// Whether the cluster has a leader. If this member is the leader, its promotion must also be complete (HA-280).
-    package var mayCleanHorizons: Bool
+    package var mayDropSlotsHoldingBackVacuum: Bool
 
     package init(
-        cluster: Cluster, me: MemberName, tags: Tags, settings: ClusterSettings, isLeader: Bool, mayCleanHorizons: Bool
+        cluster: Cluster, me: MemberName, tags: Tags, settings: ClusterSettings, isLeader: Bool, mayDropSlotsHoldingBackVacuum: Bool
     ) {
         self.cluster = cluster
         self.me = me
         self.tags = tags
         self.settings = settings
         self.isLeader = isLeader
-        self.mayCleanHorizons = mayCleanHorizons
+        self.mayDropSlotsHoldingBackVacuum = mayDropSlotsHoldingBackVacuum
     }
 }

@@ -2,14 +2,14 @@
 
 package struct ServerConditions: Sendable, Hashable {
     /// The data or WAL directory, if its volume is full.
-    package var fullVolume: String?
+    package var directoryOnFullVolume: String?
     /// `recovery_min_apply_delay` of a delayed replica, with its unit.
     package var applyDelay: String?
     /// Why the last attempt to run pg_rewind was postponed.
     package var rewindObstacle: String?
 
-    package init(fullVolume: String? = nil, applyDelay: String? = nil, rewindObstacle: String? = nil) {
-        self.fullVolume = fullVolume
+    package init(directoryOnFullVolume: String? = nil, applyDelay: String? = nil, rewindObstacle: String? = nil) {
+        self.directoryOnFullVolume = directoryOnFullVolume
         self.applyDelay = applyDelay
         self.rewindObstacle = rewindObstacle
     }

@@ -23,9 +23,9 @@ extension StatusSnapshot {
     package func with(_ reading: ServerReading) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
-        if let status = reading.status, reading.requestedAt >= serverSeen {
+        if let status = reading.status, reading.requestedAt >= serverObservedAt {
             fresh.server = status.keepingNewerTimeline(from: server).reporting(sharedTimeline: sharedTimeline)
-            fresh.serverSeen = reading.requestedAt
+            fresh.serverObservedAt = reading.requestedAt
         }
         return fresh
     }

@@ -16,11 +16,11 @@ package struct ServerSummary: Sendable {
     package let isQuorumStandby: Bool
 
     package init(_ snapshot: StatusSnapshot, now: Moment) {
-        let answer = snapshot.shouldQueryServer && snapshot.isCurrent(at: now) ? snapshot.server.running : nil
-        self.queryResult = answer
-        if let answer {
+        let response = snapshot.shouldQueryServer && snapshot.isCurrent(at: now) ? snapshot.server.running : nil
+        self.queryResult = response
+        if let response {
             state = snapshot.state
-            if answer.isPrimary {
+            if response.isPrimary {
                 role = .primary
             } else {
                 role = snapshot.settings.isStandbyCluster ? snapshot.role : .replica
@@ -30,7 +30,7 @@ package struct ServerSummary: Sendable {
             role = snapshot.role
         }
         let isListed =
-            answer != nil && role == .replica && snapshot.settings.isSynchronous
+            response != nil && role == .replica && snapshot.settings.isSynchronous
             && snapshot.cluster?.sync.hasStandby(snapshot.name) == true
         isSyncStandby = isListed && snapshot.settings.synchronousMode == .on
         isQuorumStandby = isListed && snapshot.settings.synchronousMode == .quorum

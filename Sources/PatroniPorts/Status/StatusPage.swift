@@ -24,24 +24,24 @@ package enum StatusPage {
         let server = ServerSummary(snapshot, now: now)
         var out = JSONObject()
         out["state"] = .string(server.stateText)
-        guard let answer = server.queryResult else {
+        guard let response = server.queryResult else {
             out["role"] = .string(server.role.rawValue)
             return out
         }
-        out["postmaster_start_time"] = answer.postmasterStart.map(timestamp) ?? .null
+        out["postmaster_start_time"] = response.postmasterStart.map(timestamp) ?? .null
         out["role"] = .string(server.role.rawValue)
-        out["server_version"] = .int(Int64(answer.version))
-        out["xlog"] = .object(walPositions(answer, server))
+        out["server_version"] = .int(Int64(response.version))
+        out["xlog"] = .object(walPositions(response, server))
         if server.isSyncStandby { out["sync_standby"] = true }
         if server.isQuorumStandby { out["quorum_standby"] = true }
-        out["timeline"] = answer.timeline.map { .int(Int64($0.rawValue)) } ?? .null
+        out["timeline"] = response.timeline.map { .int(Int64($0.rawValue)) } ?? .null
         if let state = server.standby?.replicationState { out["replication_state"] = .string(state) }
         if !snapshot.walSenders.isEmpty { out["replication"] = .array(snapshot.walSenders.map(\.json)) }
         return out
     }
 
-    private static func walPositions(_ answer: RunningServer, _ server: ServerSummary) -> JSONObject {
-        switch answer.recovery {
+    private static func walPositions(_ response: RunningServer, _ server: ServerSummary) -> JSONObject {
+        switch response.recovery {
         case .primary(let position): ["location": .int(position.number)]
         case .standby(let progress):
             [
@@ -65,10 +65,10 @@ package enum StatusPage {
             out["pending_restart_reason"] = .object(reason)
         }
         out["patroni"] = [
-            "version": .string(snapshot.version), "scope": .string(snapshot.scope),
+            "version": .string(snapshot.patroniVersion), "scope": .string(snapshot.scope),
             "name": .string(snapshot.name.text),
         ]
-        if let program = snapshot.program { out["program"] = program.json }
+        if let program = snapshot.programVersion { out["program"] = program.json }
         if let restart = snapshot.scheduledRestart { out["scheduled_restart"] = .object(restart.json) }
         if snapshot.hasWatchdogFailed { out["watchdog_failed"] = true }
         if !snapshot.slotProblems.isEmpty {

@@ -5,7 +5,7 @@ import PatroniClusterModel
 extension StatusSnapshot {
     /// This member's identity. During a major upgrade, it includes both of the cluster's system identifiers.
     package var identity: PeerIdentity {
-        let cluster = cluster ?? lastCluster
+        let cluster = cluster ?? lastClusterWithLeader
         return PeerIdentity(
             scope: scope, name: name,
             systemIdentifiers: [

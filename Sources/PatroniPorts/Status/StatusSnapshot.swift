@@ -12,9 +12,9 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var name: MemberName
     package var scope: String
     /// The compatible Patroni version, for `patroni.version` and metrics.
-    package var version: String
+    package var patroniVersion: String
     /// The version of patroni-swift.
-    package var program: ProgramVersion?
+    package var programVersion: ProgramVersion?
 
     // MARK: PostgreSQL
 
@@ -25,7 +25,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// The last observed server status.
     package var server: ServerStatus
     /// When ``server`` was observed.
-    package var serverSeen: Moment
+    package var serverObservedAt: Moment
     /// The last timeline shared with the cluster. It is set if this member is on a different timeline with the
     /// cluster's current ID.
     package var sharedTimeline: Timeline?
@@ -59,20 +59,20 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// When this member's leadership expires, which is `ttl` after the start of the last successful renewal (API-052).
     package var leaderUntil: Moment?
     /// The latest time at which the next HA cycle is due (API-056).
-    package var nextCycle: Moment
+    package var nextCycleDueAt: Moment
     package var hasWatchdogFailed: Bool
     /// The number of queued log records. It is reported if there are more than two (API-088).
     package var logQueueSize: Int
     package var logRecordsLost: Int
-    package var sealing = SealingCounts()
+    package var sealedFailoverCounts = SealingCounts()
     /// On a Citus coordinator, the members of the other groups (API-027).
     package var otherGroupMembers: [Member] = []
     /// The transactions that were lost when this member's data was last discarded.
-    package var loss: LostTail?
+    package var lastDivergedWAL: DivergedWAL?
     /// Set if another agent has recently used this member's name.
     package var duplicateWarning: String?
     /// The last cluster state that had a leader, regardless of its age.
-    package var lastCluster: Cluster?
+    package var lastClusterWithLeader: Cluster?
 
     /// Sealed failover counters since the agent started.
     package struct SealingCounts: Sendable, Hashable {
@@ -84,22 +84,22 @@ package struct StatusSnapshot: Sendable, Hashable {
     }
 
     package init(
-        name: MemberName, scope: String, version: String, state: MemberState = .stopped,
-        role: MemberRole = .uninitialized, server: ServerStatus = .stopped, serverSeen: Moment,
+        name: MemberName, scope: String, patroniVersion: String, state: MemberState = .stopped,
+        role: MemberRole = .uninitialized, server: ServerStatus = .stopped, serverObservedAt: Moment,
         sharedTimeline: Timeline? = nil, walSenders: [WalSender] = [], systemIdentifier: SystemIdentifier? = nil,
         pendingRestartReason: JSONObject? = nil, scheduledRestart: ScheduledRestart? = nil, cluster: Cluster? = nil,
         settings: ClusterSettings = ClusterSettings(), dcsLastSeen: Int64 = 0,
         failsafeMembers: [MemberName: String]? = [:], failsafeUntil: Moment? = nil, tags: Tags = Tags(),
-        leaderUntil: Moment? = nil, nextCycle: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
+        leaderUntil: Moment? = nil, nextCycleDueAt: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
         logRecordsLost: Int = 0
     ) {
         self.name = name
         self.scope = scope
-        self.version = version
+        self.patroniVersion = patroniVersion
         self.state = state
         self.role = role
         self.server = server
-        self.serverSeen = serverSeen
+        self.serverObservedAt = serverObservedAt
         self.sharedTimeline = sharedTimeline
         self.walSenders = walSenders
         self.systemIdentifier = systemIdentifier
@@ -112,7 +112,7 @@ package struct StatusSnapshot: Sendable, Hashable {
         self.failsafeUntil = failsafeUntil
         self.tags = tags
         self.leaderUntil = leaderUntil
-        self.nextCycle = nextCycle
+        self.nextCycleDueAt = nextCycleDueAt
         self.hasWatchdogFailed = hasWatchdogFailed
         self.logQueueSize = logQueueSize
         self.logRecordsLost = logRecordsLost
@@ -123,7 +123,7 @@ package struct StatusSnapshot: Sendable, Hashable {
 
     /// Whether the HA loop is still running. A delay of up to `ttl` is tolerated, because an unreachable DCS can cause
     /// one. The snapshot of a stuck loop must not be trusted.
-    package func isCurrent(at now: Moment) -> Bool { now < nextCycle + settings.ttl }
+    package func isCurrent(at now: Moment) -> Bool { now < nextCycleDueAt + settings.ttl }
 }
 
 /// Passes snapshots from the agent to the REST API without either waiting for the other.
@@ -162,7 +162,7 @@ package final class StatusHolder: Sendable {
     /// DCS.
     package func expectCycle(by moment: Moment) {
         state.withLock { state in
-            state.snapshot.nextCycle = moment
+            state.snapshot.nextCycleDueAt = moment
             state.generation += 1
         }
     }

@@ -7,7 +7,7 @@ import PatroniPlatform
 extension Bootstrap {
     /// Returns the configuration for the first start. After a custom method, the server trusts local connections, uses
     /// the method's recovery settings, and runs without hot standby if it promotes itself.
-    func firstConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
+    func firstStartConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
         let plan = plan
         var desired = DesiredConfiguration(parameters: parameters, recovery: plan.recovery)
         desired.keepsExistingRecovery = plan.keepsExistingRecovery

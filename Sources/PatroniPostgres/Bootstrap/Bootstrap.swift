@@ -59,7 +59,7 @@ struct BootstrapPlan: Sendable, Hashable {
 struct Bootstrap: Sendable {
     let server: LocalServer
     let settings: BootstrapSettings
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     /// Whether the method has already run the recovery, in which case its recovery settings must not be applied again.
     var isRecovered = false
 
@@ -104,8 +104,8 @@ struct Bootstrap: Sendable {
 
     private func runInitdb(by deadline: Moment) async throws(BootstrapError) {
         let options = ToolOptions(settings.initdb, forbidden: ToolOptions.forbiddenForInitdb)
-        guard options.forbidden.isEmpty else { throw .forbiddenOptions(tool: "initdb", options.forbidden) }
-        var arguments = options.arguments + ["--pgdata=\(server.files.data)"]
+        guard options.rejectedNames.isEmpty else { throw .forbiddenOptions(tool: "initdb", options.rejectedNames) }
+        var arguments = options.arguments + ["--pgdata=\(server.files.dataDirectory)"]
         let superuser = server.settings.superuser
         if !superuser.username.isEmpty { arguments.append("--username=\(superuser.username)") }
         // The passfile's directory is the only location that this process is certain to be able to write to.
@@ -120,7 +120,7 @@ struct Bootstrap: Sendable {
             arguments.append("--pwfile=\(passwordFile)")
         }
         let outcome = await Result.of { () async throws(BootstrapError) in
-            try await run(tool: "initdb", programs.path(.initdb), arguments, by: deadline)
+            try await run(tool: "initdb", binaries.path(.initdb), arguments, by: deadline)
         }
         if let passwordFile {
             await offPool { () -> Void in try? DurableFile.remove(passwordFile) }
@@ -134,14 +134,14 @@ struct Bootstrap: Sendable {
         guard let words = ParsedCommand(command) else { throw .malformedCommand(command) }
         var arguments = words.arguments
         if section["no_params"].flatMap(Tags.parseBoolean) != true {
-            arguments += ["--scope=\(server.scope)", "--datadir=\(server.files.data)"]
+            arguments += ["--scope=\(server.scope)", "--datadir=\(server.files.dataDirectory)"]
         }
         let reserved = ["command", "no_params", "keep_existing_recovery_conf", "recovery_conf", "scope", "datadir"]
         for (key, value) in section.pairs where !reserved.contains(key) {
             arguments.append("--\(key)=\(Parameters.text(value) ?? "None")")
         }
         try await run(tool: name, words.executable, arguments, output: .inherited, by: deadline)
-        let leftover = await LeftoverServer.find(in: server.files.data, programs: programs)
+        let leftover = await LeftoverServer.find(in: server.files.dataDirectory, binaries: binaries)
         do throws(PostmasterError) {
             try await leftover?.waitForEndOfRecovery()
             try await leftover?.shutDown()
@@ -164,7 +164,7 @@ struct Bootstrap: Sendable {
     ) async throws(BootstrapError) {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(executable, arguments, output: output, by: deadline)
+            result = try await binaries.run(executable, arguments, output: output, by: deadline)
         } catch { throw .program(error) }
         guard result.isSuccess else { throw .failed(tool: tool, result) }
     }

@@ -7,7 +7,7 @@ import PatroniSupport
 /// Role setup that runs once per cluster, on its first primary, before other members can discover the cluster.
 struct BootstrapUsers: Sendable {
     let server: LocalServer
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
 
     /// Creates or alters the roles and runs the hook. `local` is the superuser's connection to this server.
     func create(
@@ -96,7 +96,7 @@ struct BootstrapUsers: Sendable {
         environment["PGOPTIONS"] = "-c synchronous_commit=local -c statement_timeout=0"
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(
+            result = try await binaries.run(
                 words.executable, words.arguments + [connection.withoutPassword().text(version: server.version)],
                 environment: environment, output: .relayed, by: deadline)
         } catch { throw .program(error) }

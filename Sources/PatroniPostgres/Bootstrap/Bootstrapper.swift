@@ -63,17 +63,17 @@ struct Bootstrapper {
             await setAsideFailedBootstrap()
         }
         let isRecovered = try await runMethod(
-            Bootstrap(server: try await instance.server(), settings: settings, programs: instance.programs))
+            Bootstrap(server: try await instance.server(), settings: settings, binaries: instance.binaries))
         instance.invalidateVersion()
         let server = try await instance.server()
         let bootstrap = Bootstrap(
-            server: server, settings: settings, programs: instance.programs, isRecovered: isRecovered)
+            server: server, settings: settings, binaries: instance.binaries, isRecovered: isRecovered)
         var pending = PendingRestart()
         let parameters = await launcher.raiseForExistingSlots(ServerParameters.desired(server), &pending)
-        try await launcher.launch(server, bootstrap.firstConfiguration(parameters), timeout: .seconds(3600))
+        try await launcher.launch(server, bootstrap.firstStartConfiguration(parameters), timeout: .seconds(3600))
         try await waitForEndOfRecovery()
         do throws(BootstrapError) {
-            try await BootstrapUsers(server: server, programs: instance.programs).create(
+            try await BootstrapUsers(server: server, binaries: instance.binaries).create(
                 instance.settings.localConnection(.patroni), hook: settings.postBootstrap, by: .distantFuture)
             // In a restored database, Citus is already set up.
             if !bootstrap.plan.isCustom { try await CitusSetup(instance.settings)?.run(by: .distantFuture) }
@@ -86,7 +86,7 @@ struct Bootstrapper {
     private func runMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
         try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> Bool in
             do throws(BootstrapError) { return try await bootstrap.run() } catch {
-                await LeftoverServer.find(in: instance.settings.dataDirectory, programs: instance.programs)?.abort()
+                await LeftoverServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.abort()
                 throw JobFailure(error.description)
             }
         }
@@ -140,15 +140,15 @@ struct Bootstrapper {
         try await clone(from: leader, onlyBaseBackup: true)
     }
 
-    func clone(from remote: RemoteSource) async throws(JobFailure) {
+    func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         try await createReplica { creation throws(ReplicaCreationError) in try await creation.create(from: remote) }
     }
 
     func canCloneWithoutLeader() async -> Bool {
         // The result does not depend on the version, which is unknown without a data directory.
         ReplicaCreation(
-            instance.server(version: 0), instance.programs, in: instance.cluster.standbyCluster, logger: log, time: time
-        ).worksWithoutMember
+            instance.server(version: 0), instance.binaries, in: instance.cluster.standbyCluster, logger: log, time: time
+        ).worksWithoutSourceMember
     }
 
     private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
@@ -162,13 +162,13 @@ struct Bootstrapper {
     ) async throws(JobFailure) {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
-        var relaying = instance.programs
+        var relaying = instance.binaries
         relaying.defaultOutput = .relayed
         let creation = ReplicaCreation(
             try await instance.server(), relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
         do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
         do throws(PostmasterError) {
-            try await LeftoverServer.find(in: instance.settings.dataDirectory, programs: instance.programs)?.shutDown()
+            try await LeftoverServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDown()
         } catch { throw JobFailure(error.description) }
         instance.invalidateVersion()
         writer.invalidateRecovery()
@@ -188,7 +188,7 @@ struct Bootstrapper {
     // MARK: removal
 
     func removeDataDirectory() async throws(JobFailure) {
-        if let refusal = JobToken.current.refusal(at: time.now) {
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) {
             throw JobFailure("the data directory was not removed: \(refusal)")
         }
         do throws(RemovalError) {

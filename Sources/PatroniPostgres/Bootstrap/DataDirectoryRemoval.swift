@@ -30,7 +30,7 @@ package enum RemovalOutcome: Sendable, Hashable {
     case removed
     /// The directory was removed, but files of other clusters remain in its tablespace directories. The messages
     /// describe them.
-    case removedExcept([String])
+    case removedLeavingOtherFiles([String])
     /// The directory could not be removed, so it was renamed.
     case renamed(to: FilePath, because: FileError)
 
@@ -38,7 +38,7 @@ package enum RemovalOutcome: Sendable, Hashable {
     package var warnings: [String] {
         switch self {
         case .removed: []
-        case .removedExcept(let messages): messages
+        case .removedLeavingOtherFiles(let messages): messages
         case .renamed(let path, let error): ["the data directory could not be removed (\(error)): it is now \(path)"]
         }
     }
@@ -73,7 +73,7 @@ package enum DataDirectoryRemoval {
         return parts.count > 1 || !systemDirectories.contains(first.string)
     }
 
-    private static func check(_ path: FilePath) throws(RemovalError) {
+    private static func ensureSafeToRemove(_ path: FilePath) throws(RemovalError) {
         guard isRemovable(path) else { throw .notADataDirectory(path) }
         let pidFile: PostmasterFile?
         do throws(FileError) { pidFile = try PostmasterFile.readIfPresent(path) } catch { throw .file(error) }
@@ -90,7 +90,7 @@ package enum DataDirectoryRemoval {
     }
 
     private static func removeBlocking(_ path: FilePath, _ version: Int?) throws(RemovalError) -> RemovalOutcome {
-        try check(path)
+        try ensureSafeToRemove(path)
         do throws(FileError) {
             let cluster = ClusterOnDisk(path, version: version)
             let directories = try ExternalDirectory.all(of: path)
@@ -104,7 +104,7 @@ package enum DataDirectoryRemoval {
             try CloneMarker.remove(path)
             // If the path is a symbolic link or a mount point, it is kept and only its contents are removed.
             if FileReading.linkTarget(path) == nil { _ = rmdir(path.string) }
-            return kept.isEmpty ? .removed : .removedExcept(kept)
+            return kept.isEmpty ? .removed : .removedLeavingOtherFiles(kept)
         } catch {
             unmarkForRemoval(path)
             return .renamed(to: try moveAsideBlocking(path), because: error)
@@ -146,7 +146,7 @@ package enum DataDirectoryRemoval {
     }
 
     private static func moveAsideBlocking(_ path: FilePath) throws(RemovalError) -> FilePath {
-        try check(path)
+        try ensureSafeToRemove(path)
         do throws(FileError) {
             let cluster = ClusterOnDisk(path)
             let directories = try ExternalDirectory.all(of: path)

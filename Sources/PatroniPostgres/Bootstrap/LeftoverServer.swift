@@ -9,21 +9,21 @@ import SystemPackage
 /// again with its own.
 struct LeftoverServer: Sendable {
     private let postmaster: Postmaster
-    private let programs: PostgresPrograms
+    private let binaries: PostgresBinaries
 
     /// Returns the running server, or nil if none was found. If the search is inconclusive, the next start fails.
-    static func find(in dataDirectory: FilePath, programs: PostgresPrograms) async -> LeftoverServer? {
+    static func find(in dataDirectory: FilePath, binaries: PostgresBinaries) async -> LeftoverServer? {
         let search = await Postmaster.find(
-            dataDirectory: dataDirectory, programs: programs, by: SystemTime().now + .seconds(10))
+            dataDirectory: dataDirectory, binaries: binaries, by: SystemTime().now + .seconds(10))
         guard case .found(let postmaster) = search else { return nil }
-        return LeftoverServer(postmaster: postmaster, programs: programs)
+        return LeftoverServer(postmaster: postmaster, binaries: binaries)
     }
 
     /// Waits until the server is a primary. An earlier restart would discard a recovery target that only the script
     /// supplied.
     func waitForEndOfRecovery() async throws(PostmasterError) {
         let time = postmaster.time
-        let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, programs: programs, time: time)
+        let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, binaries: binaries, time: time)
         while !Task.isCancelled, !postmaster.hasExited {
             // The status must be checked first, because the control file of a restored backup shows "in production"
             // until recovery has begun.

@@ -13,7 +13,7 @@ import SystemPackage
 /// backend then ends the recovery. An interrupted recovery keeps `recovery.signal` and continues at the next start.
 struct PointInTimeRecovery: Sendable {
     let server: LocalServer
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     let time: any TimeSource
 
     func run(to target: RecoveryTarget) async throws(JobFailure) {
@@ -25,7 +25,7 @@ struct PointInTimeRecovery: Sendable {
                 _ = try writer.remove(files.standbySignal)
             }
         } catch { throw JobFailure(error.description) }
-        let options = await options()
+        let options = await commandLineOverrides()
         // `recovery_target_action` applies only at a stop point. Without a stop point, the postmaster would accept
         // writes.
         if target.hasStopPoint { try await replay(options) }
@@ -33,32 +33,32 @@ struct PointInTimeRecovery: Sendable {
     }
 
     /// Overrides for the restored configuration files, which might come from another member.
-    private func options() async -> Parameters {
-        let wanted = ServerParameters.desired(server)
-        var options = Parameters(ServerParameters.options(wanted).map { ($0.name, $0.value) })
+    private func commandLineOverrides() async -> Parameters {
+        let desired = ServerParameters.desired(server)
+        var options = Parameters(ServerParameters.options(desired).map { ($0.name, $0.value) })
         options["hot_standby"] = "off"
         options["logging_collector"] = "off"
         options["log_destination"] = "stderr"
-        options["unix_socket_directories"] = wanted["unix_socket_directories"]
-        options["hba_file"] = wanted["hba_file"] ?? server.files.hostBasedAuthentication.string
-        options["ident_file"] = wanted["ident_file"] ?? server.files.identityMap.string
-        let restored = ConfiguredValues(files: server.files, programs: programs)
+        options["unix_socket_directories"] = desired["unix_socket_directories"]
+        options["hba_file"] = desired["hba_file"] ?? server.files.hostBasedAuthentication.string
+        options["ident_file"] = desired["ident_file"] ?? server.files.identityMap.string
+        let restored = ConfiguredValues(files: server.files, binaries: binaries)
         if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
             options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]
         }
         return options
     }
 
-    private func launch(_ options: Parameters) -> PostmasterLaunch {
+    private func launchConfiguration(_ options: Parameters) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: server.files.data, configurationFile: server.files.configuration, options: options.sorted)
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration, options: options.sorted)
     }
 
     private func replay(_ options: Parameters) async throws(JobFailure) {
-        let launch = launch(options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
+        let launch = launchConfiguration(options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
         let postmaster: Postmaster
         do throws(PostmasterError) {
-            postmaster = try await Postmaster.start(launch, programs: programs, time: time)
+            postmaster = try await Postmaster.start(launch, binaries: binaries, time: time)
         } catch { throw JobFailure(error.description) }
         await postmaster.waitForExit()
         guard postmaster.hasExited else {
@@ -68,19 +68,19 @@ struct PointInTimeRecovery: Sendable {
         }
         guard postmaster.process.exitStatus == 0 else {
             let failure = PostmasterFailure(
-                launch: launch, programs: programs, version: server.version / 10000,
+                launch: launch, binaries: binaries, version: server.version / 10000,
                 previousLogList: await PostmasterFailure.logListStamp(in: launch.dataDirectory))
             throw JobFailure(await failure.message(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
         }
     }
 
     private func endRecovery(_ options: Parameters) async throws(JobFailure) {
-        let arguments = launch(options.merging(["recovery_target_action": "promote"])).arguments
-        let (data, name) = (server.files.data, programs.serverName)
+        let arguments = launchConfiguration(options.merging(["recovery_target_action": "promote"])).arguments
+        let (data, name) = (server.files.dataDirectory, binaries.serverBinaryName)
         let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: name) }
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(
+            result = try await binaries.run(
                 .postgres, ["--single"] + arguments + ["template1"], environment: environment, by: .distantFuture)
         } catch { throw JobFailure(error.description) }
         if !result.isSuccess { throw JobFailure(result.errorSummary) }

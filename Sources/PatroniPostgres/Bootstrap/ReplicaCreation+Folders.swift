@@ -20,7 +20,7 @@ extension ReplicaCreation {
         for argument in arguments where argument.hasPrefix("--waldir=") {
             directories.append(ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
         }
-        let (data, all) = (server.files.data, directories)
+        let (data, all) = (server.files.dataDirectory, directories)
         return await offPool { () -> [String] in
             let nonEmpty = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
@@ -46,7 +46,7 @@ extension ReplicaCreation {
     }
 
     func removeCloneMarker() async {
-        let data = server.files.data
+        let data = server.files.dataDirectory
         await offPool { () -> Void in try? CloneMarker.remove(data) }
     }
 

@@ -12,7 +12,7 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
     /// Every method failed. The array has one message for each method.
     case allMethodsFailed([String])
     /// No member is running and no method is marked `no_leader`.
-    case noMethodWithoutMember
+    case noSourceAvailable
     case cancelled
     case removal(RemovalError)
     case file(FileError)
@@ -20,7 +20,7 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
     var description: String {
         switch self {
         case .allMethodsFailed(let reasons): "no replica could be created: \(reasons.joined(separator: "; "))"
-        case .noMethodWithoutMember: "there is no member to copy from, and no replica method that works without"
+        case .noSourceAvailable: "there is no member to copy from, and no replica method that works without"
         case .cancelled: "the creation of the replica was cancelled"
         case .removal(let error): error.description
         case .file(let error): error.description
@@ -30,7 +30,7 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
 
 package struct ReplicaCreation: Sendable {
     let server: LocalServer
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     /// The methods, in the order in which they are tried (HA-066, HA-067).
     private let methods: [String]
     let time: any TimeSource
@@ -38,20 +38,20 @@ package struct ReplicaCreation: Sendable {
 
     /// In a standby cluster, the methods listed in `standby_cluster` take precedence.
     package init(
-        _ server: LocalServer, _ programs: PostgresPrograms, in standbyCluster: RemoteSource? = nil, logger: Logger,
+        _ server: LocalServer, _ binaries: PostgresBinaries, in standbyCluster: StandbyClusterSource? = nil, logger: Logger,
         time: any TimeSource = SystemTime()
     ) {
         self.server = server
         methods = standbyCluster?.createReplicaMethods ?? server.settings.replicaMethods
-        self.programs = programs
+        self.binaries = binaries
         self.logger = logger
         self.time = time
     }
 
     /// Whether any method works without a running member (HA-065).
-    var worksWithoutMember: Bool { methods.contains(where: worksWithoutMember) }
+    var worksWithoutSourceMember: Bool { methods.contains(where: worksWithoutSourceMember) }
 
-    private func worksWithoutMember(_ method: String) -> Bool {
+    private func worksWithoutSourceMember(_ method: String) -> Bool {
         method != "basebackup" && server.settings.methods[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
     }
 
@@ -69,7 +69,7 @@ package struct ReplicaCreation: Sendable {
 
     /// Creates a replica from the remote source of a standby cluster. If the source has several hosts, the primary is
     /// used.
-    func create(from remote: RemoteSource) async throws(ReplicaCreationError) -> String {
+    func create(from remote: StandbyClusterSource) async throws(ReplicaCreationError) -> String {
         let address = ServerAddress(remote)
         var connection = address.map { ConnectionString(to: $0, as: server.settings.replication) }
         if remote.hasSeveralHosts { connection?["target_session_attrs"] = "read-write" }
@@ -81,8 +81,8 @@ package struct ReplicaCreation: Sendable {
     ) async throws(ReplicaCreationError) -> String {
         var methods = onlyBaseBackup ? ["basebackup"] : methods
         if methods.isEmpty { methods = ["basebackup"] }
-        if connection == nil { methods = methods.filter(worksWithoutMember) }
-        guard !methods.isEmpty else { throw .noMethodWithoutMember }
+        if connection == nil { methods = methods.filter(worksWithoutSourceMember) }
+        guard !methods.isEmpty else { throw .noSourceAvailable }
         let environment = await ServerConfiguration(server).passfileEnvironment(for: connection ?? ConnectionString())
         let text = connection?.withoutPassword().text(version: server.version) ?? ""
         var failures: [String] = []
@@ -91,7 +91,7 @@ package struct ReplicaCreation: Sendable {
             var failure =
                 method == "basebackup"
                 ? try await runBaseBackup(address, text, environment) : try await run(method, text, environment)
-            if failure == nil, method != "basebackup", let version = await outdatedVersion() {
+            if failure == nil, method != "basebackup", let version = await outdatedDataVersion() {
                 failure = "\(method) restored a backup of PostgreSQL \(version)"
                 logger.error("\(failure ?? ""), which is from before a major upgrade")
                 try await removeData()
@@ -111,8 +111,8 @@ package struct ReplicaCreation: Sendable {
     }
 
     /// Returns the major version of the data directory if it is older than that of the binaries.
-    private func outdatedVersion() async -> Int? {
-        let found = await offPool { DataDirectoryVersion.read(server.files.data) }
+    private func outdatedDataVersion() async -> Int? {
+        let found = await offPool { DataDirectoryVersion.read(server.files.dataDirectory) }
         return found.flatMap { $0 < server.version / 10000 ? $0 : nil }
     }
 
@@ -130,7 +130,7 @@ package struct ReplicaCreation: Sendable {
             }
             try await removeData()
             for obstacle in await recordCloneStart(from: source, arguments) { logger.warning("\(obstacle)") }
-            let result = try await runTool(programs.path(.baseBackup), arguments, environment)
+            let result = try await runTool(binaries.path(.baseBackup), arguments, environment)
             switch result {
             case .success(let result) where result.isSuccess: return nil
             case .success(let result): failure = "pg_basebackup ended with \(result.termination): \(result.errorSummary)"
@@ -145,8 +145,8 @@ package struct ReplicaCreation: Sendable {
     package func baseBackupArguments(_ connection: String) -> [String] {
         let configured = server.settings.methods["basebackup"].flatMap(ToolOption.read) ?? []
         let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
-        for name in options.forbidden { logger.error("\(name) option for basebackup is not allowed") }
-        var arguments = ["--pgdata=\(server.files.data)", "-X", "stream", "--dbname=\(connection)"]
+        for name in options.rejectedNames { logger.error("\(name) option for basebackup is not allowed") }
+        var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(connection)"]
         for argument in options.arguments {
             if argument.hasPrefix("--compress"), !argument.hasPrefix("--compress=server") {
                 logger.error("compress option for basebackup must name the server's side, such as server-gzip")
@@ -193,7 +193,7 @@ package struct ReplicaCreation: Sendable {
         } else {
             values["scope"] = .string(server.scope)
             values["role"] = "replica"
-            values["datadir"] = .string(server.files.data.string)
+            values["datadir"] = .string(server.files.dataDirectory.string)
             values["connstring"] = .string(connection)
         }
         return values.pairs.map { "--\($0.key)=\(Parameters.text($0.value) ?? "None")" }
@@ -204,7 +204,7 @@ package struct ReplicaCreation: Sendable {
     ) async throws(ReplicaCreationError) -> Result<ProgramResult, ProgramError> {
         do throws(ProgramError) {
             return .success(
-                try await programs.run(executable, arguments, environment: environment, by: .distantFuture))
+                try await binaries.run(executable, arguments, environment: environment, by: .distantFuture))
         } catch {
             if case .cancelled = error {
                 // A partial clone must not be mistaken for a valid cluster.
@@ -217,7 +217,7 @@ package struct ReplicaCreation: Sendable {
 
     private func removeData() async throws(ReplicaCreationError) {
         do throws(RemovalError) {
-            let outcome = try await DataDirectoryRemoval.remove(server.files.data, version: server.version / 10000)
+            let outcome = try await DataDirectoryRemoval.remove(server.files.dataDirectory, version: server.version / 10000)
             for warning in outcome.warnings { logger.warning("\(warning)") }
         } catch { throw .removal(error) }
     }

@@ -6,12 +6,12 @@ import PatroniConfiguration
 struct ToolOptions {
     var arguments: [String] = []
     /// The names of the options that were rejected.
-    var forbidden: [String] = []
+    var rejectedNames: [String] = []
 
     init(_ options: [ToolOption], forbidden names: Set<String>) {
         for option in options {
             if names.contains(option.name) {
-                forbidden.append(option.name)
+                rejectedNames.append(option.name)
             } else {
                 arguments.append(ToolOption(option.name, option.value.map(Self.unquote)).argument)
             }

@@ -13,7 +13,7 @@ struct CitusUpdateQueue: Sendable {
         let id: Int
         let desired: CitusTopology
         /// The notice that caused the update, or nil if the periodic comparison caused it.
-        let notice: CitusNotice?
+        let notice: CitusWorkerNotification?
 
         /// Whether the transaction stays open for the next notice.
         var keepsTransactionOpen: Bool { notice.map { $0.kind != .afterPromote } ?? false }
@@ -41,25 +41,25 @@ struct CitusUpdateQueue: Sendable {
     private var lastID = 0
 
     /// Queues the update for a worker's notice and returns its ID.
-    mutating func enqueue(_ notice: CitusNotice, _ wanted: CitusTopology, at now: Moment) -> Int {
-        lastNoticeTimes[wanted.group] = now
-        return add(wanted, notice)
+    mutating func enqueue(_ notice: CitusWorkerNotification, _ desired: CitusTopology, at now: Moment) -> Int {
+        lastNoticeTimes[desired.group] = now
+        return add(desired, notice)
     }
 
     /// Queues an update for each group. `seen` is the time at which the DCS was read. A group is skipped if its worker
     /// has sent a notice since then, or if the change announced by a notice is incomplete.
-    mutating func reconcile(_ all: [CitusTopology], seen: Moment) {
-        for wanted in all where transaction?.group != wanted.group {
-            if let noticed = lastNoticeTimes[wanted.group], noticed >= seen { continue }
-            if updates.contains(where: { $0.desired.group == wanted.group && $0.notice != nil }) { continue }
-            _ = add(wanted, nil)
+    mutating func reconcile(_ all: [CitusTopology], readAt seen: Moment) {
+        for desired in all where transaction?.group != desired.group {
+            if let noticed = lastNoticeTimes[desired.group], noticed >= seen { continue }
+            if updates.contains(where: { $0.desired.group == desired.group && $0.notice != nil }) { continue }
+            _ = add(desired, nil)
         }
     }
 
-    private mutating func add(_ wanted: CitusTopology, _ notice: CitusNotice?) -> Int {
+    private mutating func add(_ desired: CitusTopology, _ notice: CitusWorkerNotification?) -> Int {
         lastID += 1
-        let update = Update(id: lastID, desired: wanted, notice: notice)
-        if let index = updates.firstIndex(where: { $0.desired.group == wanted.group }) {
+        let update = Update(id: lastID, desired: desired, notice: notice)
+        if let index = updates.firstIndex(where: { $0.desired.group == desired.group }) {
             updates[index] = update
         } else {
             updates.append(update)
@@ -69,7 +69,7 @@ struct CitusUpdateQueue: Sendable {
 
     /// Returns the next step. While a transaction is open, only updates for its group are applied. Otherwise the
     /// coordinator's update has priority.
-    func next(at now: Moment) -> Step {
+    func nextStep(at now: Moment) -> Step {
         if let transaction {
             if let update = updates.first(where: { $0.desired.group == transaction.group }) { return .change(update) }
             return now >= transaction.deadline ? .rollBack : .wait(until: transaction.deadline)

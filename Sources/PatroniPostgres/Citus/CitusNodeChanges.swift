@@ -9,19 +9,19 @@ enum CitusNodeChanges {
     /// Returns the changes to apply. If `isHidden` is true, the primary gets an unreachable address, so that statements
     /// block until the transaction ends (HA-333). `hasMoved` is true if the open transaction has already moved a node.
     static func between(
-        _ table: [CitusNodeRow], and wanted: CitusTopology, isHidden: Bool = false, hasMoved: Bool = false
+        _ table: [CitusNodeRow], and desired: CitusTopology, isHidden: Bool = false, hasMoved: Bool = false
     ) -> [CitusNodeChange] {
-        let rows = table.filter { $0.group == wanted.group }.sorted { $0.id < $1.id }
+        let rows = table.filter { $0.group == desired.group }.sorted { $0.id < $1.id }
         guard let primary = rows.first(where: \.isPrimary) else {
             // A primary that has no row does not need to be hidden.
             if isHidden { return [] }
-            return [.add(wanted.primary, group: wanted.group, isPrimary: true)]
-                + wanted.secondaries.map { .add($0, group: wanted.group, isPrimary: false) }
+            return [.add(desired.primary, group: desired.group, isPrimary: true)]
+                + desired.secondaries.map { .add($0, group: desired.group, isPrimary: false) }
         }
-        let target = isHidden ? wanted.primary.hidden : wanted.primary
+        let target = isHidden ? desired.primary.hidden : desired.primary
         let standbys = rows.filter { !$0.isPrimary }
-        var unusedRows = standbys.filter { !wanted.secondaries.contains($0.address) }
-        var missing = wanted.secondaries.filter { address in !standbys.contains { $0.address == address } }
+        var unusedRows = standbys.filter { !desired.secondaries.contains($0.address) }
+        var missing = desired.secondaries.filter { address in !standbys.contains { $0.address == address } }
         var changes: [CitusNodeChange] = []
         if primary.address != target {
             if let index = unusedRows.firstIndex(where: { $0.address == target }) {
@@ -35,7 +35,7 @@ enum CitusNodeChanges {
         // The next comparison makes the remaining changes.
         if hasMoved || !changes.isEmpty { return changes }
         return unusedRows.map { .remove($0.address) }
-            + missing.map { .add($0, group: wanted.group, isPrimary: false) }
+            + missing.map { .add($0, group: desired.group, isPrimary: false) }
     }
 
     /// Reassigns the row of the promoted standby to the old primary, or to a new standby if the old primary has left

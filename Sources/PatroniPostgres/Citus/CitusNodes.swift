@@ -11,12 +11,12 @@ actor CitusNodeManager: CitusNodeTable {
     /// Opens a connection to the Citus database.
     typealias ConnectionFactory = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
 
-    private let open: ConnectionFactory
+    private let openConnection: ConnectionFactory
     private let time: any TimeSource
     private let log: Logger
     private var queue = CitusUpdateQueue()
     private var connection: SQLConnection?
-    private var worker: Task<Void, Never>?
+    private var processingTask: Task<Void, Never>?
     private var alarm: Alarm?
     /// The callers that are waiting for an update, keyed by its ID.
     private var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
@@ -26,22 +26,22 @@ actor CitusNodeManager: CitusNodeTable {
     /// The most recent error. It is logged only once, although it recurs with every comparison.
     private var lastError = ""
 
-    init(time: any TimeSource, logger: Logger, open: @escaping ConnectionFactory) {
-        self.open = open
+    init(time: any TimeSource, logger: Logger, openConnection: @escaping ConnectionFactory) {
+        self.openConnection = openConnection
         self.time = time
         log = logger
     }
 
     /// Queues the periodic comparison with the topology that was read from the DCS at `seen`.
-    func reconcile(_ wanted: [CitusTopology], seen: Moment) {
-        queue.reconcile(wanted, seen: seen)
+    func reconcile(_ desired: [CitusTopology], seen: Moment) {
+        queue.reconcile(desired, readAt: seen)
         startProcessing()
     }
 
     /// Handles a worker's notice. If the worker is about to stop its primary, this waits until that primary is hidden
     /// and clients are blocked. Otherwise it returns immediately.
-    func handle(_ notice: CitusNotice, _ wanted: CitusTopology) async {
-        let number = queue.enqueue(notice, wanted, at: time.now)
+    func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async {
+        let number = queue.enqueue(notice, desired, at: time.now)
         startProcessing()
         guard notice.kind == .beforeDemote else { return }
         await withCheckedContinuation { waiters[number] = $0 }
@@ -53,21 +53,21 @@ actor CitusNodeManager: CitusNodeTable {
         queue = CitusUpdateQueue()
         alarm?.cancel()
         resumeWaiters()
-        worker?.cancel()
-        await worker?.value
+        processingTask?.cancel()
+        await processingTask?.value
         await disconnect()
         startProcessing()
     }
 
     private func startProcessing() {
         alarm?.cancel()
-        if worker == nil { worker = Task { await self.processQueue() } }
+        if processingTask == nil { processingTask = Task { await self.processQueue() } }
     }
 
     private func processQueue() async {
-        defer { worker = nil }
+        defer { processingTask = nil }
         while !Task.isCancelled {
-            switch queue.next(at: time.now) {
+            switch queue.nextStep(at: time.now) {
             case .idle: return
             case .wait(let end):
                 alarm = time.alarm(at: end) { [weak self] in Task { await self?.startProcessing() } }
@@ -131,7 +131,7 @@ actor CitusNodeManager: CitusNodeTable {
         if let connection, await connection.isOpen { return connection }
         // The transaction ended with the old connection.
         queue.clearTransaction()
-        let newConnection = try await open(min(deadline, time.now + .seconds(3)))
+        let newConnection = try await openConnection(min(deadline, time.now + .seconds(3)))
         // `pg_dist_node` is reconciled after every failover, so its changes need no synchronous standby. A coordinator
         // standby that is down, as after a failover, must not block the clients of a worker.
         try await newConnection.execute("SET synchronous_commit = local", by: deadline)
@@ -159,7 +159,7 @@ extension SQLError {
         switch self {
         case .connectionLost, .cancelled, .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): true
         // SQLSTATE 25006 is read_only_sql_transaction.
-        case .server(let complaint): complaint.sqlState == "25006"
+        case .server(let problem): problem.sqlState == "25006"
         case .cannotConnect, .timedOut: false
         }
     }

@@ -8,7 +8,7 @@ import PatroniSupport
 actor BackgroundLogin {
     private struct Outcome: Sendable {
         var result: Result<SQLConnection, SQLError>
-        var at: Moment
+        var finishedAt: Moment
     }
 
     private struct Attempt {
@@ -40,8 +40,8 @@ actor BackgroundLogin {
         }
         let current = attempt ?? start(parameters)
         attempt = current
-        let outcome = await withTaskCancellationHandler { [time, answer = current.outcome] in
-            await answer.value(by: deadline, time: time)
+        let outcome = await withTaskCancellationHandler { [time, response = current.outcome] in
+            await response.value(by: deadline, time: time)
         } onCancel: { [task = current.task] in
             task.cancel()
         }
@@ -60,7 +60,7 @@ actor BackgroundLogin {
         guard let outcome = attempt.outcome.resolvedValue else { return false }
         switch outcome.result {
         case .success(let connection): return await !connection.isOpen
-        case .failure: return time.now - outcome.at > Self.failureLifetime
+        case .failure: return time.now - outcome.finishedAt > Self.failureLifetime
         }
     }
 
@@ -73,7 +73,7 @@ actor BackgroundLogin {
                 if let setup { try await connection.execute(setup, by: deadline) }
                 return connection
             }
-            outcome.resolve(Outcome(result: result, at: time.now))
+            outcome.resolve(Outcome(result: result, finishedAt: time.now))
         }
         return Attempt(parameters: parameters, outcome: outcome, task: task)
     }

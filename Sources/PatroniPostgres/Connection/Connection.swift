@@ -14,7 +14,7 @@ package actor SQLConnection {
     private let time: any TimeSource
     private nonisolated let wakeUp: WakeUp
     private var handle: LibpqHandle?
-    private var prepared: Set<PreparedStatement> = []
+    private var preparedStatements: Set<PreparedStatement> = []
     /// The session's parameters, or nil on a replication connection, which does not accept SQL.
     private var session: SessionParameters?
 
@@ -81,7 +81,7 @@ package actor SQLConnection {
     }
 
     /// Runs a query that reads settings. The query sees their configured values instead of the ``SessionParameters``.
-    package nonisolated func queryConfigured(
+    package nonisolated func queryWithConfiguredSettings(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
         try await cancellable { connection throws(SQLError) in
@@ -134,7 +134,7 @@ package actor SQLConnection {
     }
 
     private func configureSession(_ parameters: ConnectionString, _ deadline: Moment) throws(SQLError) {
-        let encoding = PQparameterStatus(handle?.pg, "server_encoding").map { String(cString: $0) }
+        let encoding = PQparameterStatus(handle?.pgConn, "server_encoding").map { String(cString: $0) }
         let session = SessionParameters(version: serverVersion, encoding: encoding, options: parameters["options"])
         self.session = session
         try run(script: session.script, deadline)
@@ -152,11 +152,11 @@ package actor SQLConnection {
     }
 
     private func prepare(_ statement: PreparedStatement, _ deadline: Moment) throws(SQLError) {
-        if prepared.contains(statement) { return }
+        if preparedStatements.contains(statement) { return }
         _ = try exchange(statement.sql, deadline) { pg in
             PQsendPrepare(pg, statement.name, statement.sql, 0, nil)
         }
-        prepared.insert(statement)
+        preparedStatements.insert(statement)
     }
 
     /// Runs `work` on the connection's thread, and interrupts its poll if the caller's task is cancelled.
@@ -202,7 +202,7 @@ extension SQLConnection {
         try await cancellable { connection throws(SQLError) in
             guard let handle = connection.handle else { throw .alreadyClosed }
             do throws(SQLError) {
-                guard PQsendQuery(handle.pg, script) == 1 else { throw .connectionLost(handle.message) }
+                guard PQsendQuery(handle.pgConn, script) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
                 try connection.flush(handle, script, .distantFuture)
                 return try connection.results(handle, script, .distantFuture)
             } catch {
@@ -243,7 +243,7 @@ extension SQLConnection {
     }
 
     fileprivate func startConnecting(_ parameters: ConnectionString, by deadline: Moment) throws(SQLError) {
-        var race = ConnectionRace(parameters.attempts())
+        var race = ConnectionRace(parameters.splitByAddress())
         var winner: LibpqHandle?
         while winner == nil {
             let nextWakeUp = try race.startDueAttempts(at: time.now, by: deadline)
@@ -255,10 +255,10 @@ extension SQLConnection {
             }
         }
         guard let handle = winner else { return }
-        PQsetErrorVerbosity(handle.pg, PQERRORS_DEFAULT)
-        guard PQsetnonblocking(handle.pg, 1) == 0 else { throw handle.connectError }
-        serverVersion = Int(PQserverVersion(handle.pg))
-        backendPID = PQbackendPID(handle.pg)
+        PQsetErrorVerbosity(handle.pgConn, PQERRORS_DEFAULT)
+        guard PQsetnonblocking(handle.pgConn, 1) == 0 else { throw handle.connectError }
+        serverVersion = Int(PQserverVersion(handle.pgConn))
+        backendPID = PQbackendPID(handle.pgConn)
         serverAddress = handle.serverAddress
         self.handle = handle
     }
@@ -272,7 +272,7 @@ extension SQLConnection {
         // The deadline can pass while the request is queued behind another statement. The connection remains usable.
         if time.now >= deadline { throw .timedOut(Self.shortened(what)) }
         do throws(SQLError) {
-            guard send(handle.pg) == 1 else { throw .connectionLost(handle.message) }
+            guard send(handle.pgConn) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
             try flush(handle, what, deadline)
             return try results(handle, what, deadline).rows
         } catch {
@@ -283,11 +283,11 @@ extension SQLConnection {
 
     private func flush(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) {
         while true {
-            let remaining = PQflush(handle.pg)
+            let remaining = PQflush(handle.pgConn)
             if remaining == 0 { return }
-            if remaining < 0 { throw .connectionLost(handle.message) }
-            switch wait(PQsocket(handle.pg), POLLIN | POLLOUT, deadline, mayCancel: false) {
-            case .ready: if PQconsumeInput(handle.pg) == 0 { throw .connectionLost(handle.message) }
+            if remaining < 0 { throw .connectionLost(handle.lastErrorMessage) }
+            switch wait(PQsocket(handle.pgConn), POLLIN | POLLOUT, deadline, mayCancel: false) {
+            case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
             case .timedOut, .cancelled: throw .timedOut(Self.shortened(what))
             }
         }
@@ -299,9 +299,9 @@ extension SQLConnection {
         var deadline = deadline
         var wasCancelled = false
         while true {
-            while PQisBusy(handle.pg) == 1 {
-                switch wait(PQsocket(handle.pg), POLLIN, deadline, mayCancel: !wasCancelled) {
-                case .ready: if PQconsumeInput(handle.pg) == 0 { throw .connectionLost(handle.message) }
+            while PQisBusy(handle.pgConn) == 1 {
+                switch wait(PQsocket(handle.pgConn), POLLIN, deadline, mayCancel: !wasCancelled) {
+                case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
                 case .timedOut:
                     handle.cancel()
                     throw wasCancelled
@@ -314,7 +314,7 @@ extension SQLConnection {
                     deadline = min(deadline, time.now + .seconds(1))
                 }
             }
-            guard let result = PQgetResult(handle.pg) else { break }
+            guard let result = PQgetResult(handle.pgConn) else { break }
             defer { PQclear(result) }
             switch PQresultStatus(result) {
             case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE: last = SQLResult(copying: result)
@@ -324,31 +324,31 @@ extension SQLConnection {
             default: failure = failure ?? handle.error(result)
             }
         }
-        if wasCancelled { throw failure?.isConnectionUnusable == true ? .connectionLost(handle.message) : .cancelled }
+        if wasCancelled { throw failure?.isConnectionUnusable == true ? .connectionLost(handle.lastErrorMessage) : .cancelled }
         if let failure { throw failure }
-        if PQstatus(handle.pg) == CONNECTION_BAD { throw .connectionLost(handle.message) }
+        if PQstatus(handle.pgConn) == CONNECTION_BAD { throw .connectionLost(handle.lastErrorMessage) }
         return last
     }
 
     fileprivate func beginStream(_ command: String, _ timeout: Duration, _ deadline: Moment) throws(SQLError) {
         guard isOpen, let handle else { throw .alreadyClosed }
         defer { self.handle = nil }
-        guard PQsendQuery(handle.pg, command) == 1 else { throw .connectionLost(handle.message) }
+        guard PQsendQuery(handle.pgConn, command) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
         try flush(handle, command, deadline)
         var end = deadline
         while true {
-            if PQisBusy(handle.pg) == 0 {
-                guard let result = PQgetResult(handle.pg) else { return }
+            if PQisBusy(handle.pgConn) == 0 {
+                guard let result = PQgetResult(handle.pgConn) else { return }
                 defer { PQclear(result) }
                 if PQresultStatus(result) == PGRES_FATAL_ERROR { throw handle.error(result) }
                 guard PQresultStatus(result) == PGRES_COPY_BOTH else { return }
                 end = min(deadline, time.now + timeout)
                 var bytes: UnsafeMutablePointer<CChar>?
-                var count = PQgetCopyData(handle.pg, &bytes, 1)
+                var count = PQgetCopyData(handle.pgConn, &bytes, 1)
                 while count == 0 {
-                    guard case .ready = wait(PQsocket(handle.pg), POLLIN, end) else { return }
-                    if PQconsumeInput(handle.pg) == 0 { throw .connectionLost(handle.message) }
-                    count = PQgetCopyData(handle.pg, &bytes, 1)
+                    guard case .ready = wait(PQsocket(handle.pgConn), POLLIN, end) else { return }
+                    if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
+                    count = PQgetCopyData(handle.pgConn, &bytes, 1)
                 }
                 if let bytes { PQfreemem(bytes) }
                 // If data arrived, the stream works. Otherwise it has ended, and the next result contains the reason.
@@ -356,8 +356,8 @@ extension SQLConnection {
                 end = deadline
                 continue
             }
-            switch wait(PQsocket(handle.pg), POLLIN, end) {
-            case .ready: if PQconsumeInput(handle.pg) == 0 { throw .connectionLost(handle.message) }
+            switch wait(PQsocket(handle.pgConn), POLLIN, end) {
+            case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
             case .timedOut: throw .timedOut(Self.shortened(command))
             case .cancelled: throw .cancelled
             }

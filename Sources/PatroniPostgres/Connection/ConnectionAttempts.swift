@@ -6,7 +6,7 @@ import PatroniPlatform
 extension ConnectionString {
     /// Returns one connection string per address, in order. A string that only libpq can interpret (a socket, a service
     /// or an invalid value) is not split. This call blocks while it resolves host names.
-    func attempts() -> [ConnectionString] {
+    func splitByAddress() -> [ConnectionString] {
         guard let hosts = listValues("host"), parameters["hostaddr"] == nil else { return [self] }
         let ports = listValues("port") ?? []
         guard ports.count < 2 || ports.count == hosts.count else { return [self] }

@@ -40,7 +40,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var bareMessage: String {
         switch self {
         case .cannotConnect(_, let message), .connectionLost(let message): message
-        case .server(let complaint): complaint.message
+        case .server(let problem): problem.message
         case .timedOut, .cancelled: description
         }
     }

@@ -6,11 +6,11 @@ import PatroniPlatform
 
 /// Owns a `PGconn`. Releasing the handle closes the socket without any blocking exchange with the server.
 final class LibpqHandle {
-    let pg: OpaquePointer
+    let pgConn: OpaquePointer
 
-    private init(_ pg: OpaquePointer) { self.pg = pg }
+    private init(_ pgConn: OpaquePointer) { self.pgConn = pgConn }
 
-    deinit { PQfinish(pg) }
+    deinit { PQfinish(pgConn) }
 
     /// Starts a non-blocking connection attempt.
     static func start(_ parameters: ConnectionString) -> LibpqHandle? {
@@ -54,37 +54,37 @@ final class LibpqHandle {
     /// Whether the connection is still open after consuming the input that arrived between statements, such as notices
     /// or a termination message followed by EOF.
     var isStillOpen: Bool {
-        for _ in 0..<100 where PQstatus(pg) == CONNECTION_OK {
-            var socket = pollfd(fd: PQsocket(pg), events: Int16(POLLIN), revents: 0)
+        for _ in 0..<100 where PQstatus(pgConn) == CONNECTION_OK {
+            var socket = pollfd(fd: PQsocket(pgConn), events: Int16(POLLIN), revents: 0)
             if poll(&socket, 1, 0) <= 0 { return true }
-            if PQconsumeInput(pg) == 0 { return false }
+            if PQconsumeInput(pgConn) == 0 { return false }
         }
-        return PQstatus(pg) == CONNECTION_OK
+        return PQstatus(pgConn) == CONNECTION_OK
     }
 
     /// The last error message as libpq formats it, with its line breaks.
-    var verbatimMessage: String { PQerrorMessage(pg).map { String(cString: $0) } ?? "" }
+    var verbatimMessage: String { PQerrorMessage(pgConn).map { String(cString: $0) } ?? "" }
 
     /// libpq's most recent error message as a single line.
-    var message: String {
+    var lastErrorMessage: String {
         let lines = verbatimMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
         return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
     }
 
-    var host: String {
-        let host = PQhost(pg).map { String(cString: $0) } ?? "PostgreSQL"
-        let port = PQport(pg).map { String(cString: $0) } ?? ""
+    var hostAndPort: String {
+        let host = PQhost(pgConn).map { String(cString: $0) } ?? "PostgreSQL"
+        let port = PQport(pgConn).map { String(cString: $0) } ?? ""
         return port.isEmpty ? host : "\(host):\(port)"
     }
 
     var serverAddress: ServerAddress? {
-        guard let host = PQhost(pg), let port = PQport(pg) else { return nil }
+        guard let host = PQhost(pgConn), let port = PQport(pgConn) else { return nil }
         return ServerAddress(host: String(cString: host), port: String(cString: port))
     }
 
     /// The error of a failed connection attempt. In verbose mode, the SQLSTATE precedes the server's message.
     var connectError: SQLError {
-        let text = message
+        let text = lastErrorMessage
         if let (state, shown) = Self.sqlState(in: text) {
             return .cannotConnect(SQLError.ConnectFailure(sqlState: state), message: shown)
         }
@@ -115,8 +115,8 @@ final class LibpqHandle {
     func error(_ result: OpaquePointer) -> SQLError {
         func field(_ code: Int32) -> String? { PQresultErrorField(result, code).map { String(cString: $0) } }
         // If the connection fails, libpq generates a result that has no SQLSTATE.
-        guard let state = field(Int32(UInt8(ascii: "C"))) else { return .connectionLost(message) }
-        let text = field(Int32(UInt8(ascii: "M"))) ?? message
+        guard let state = field(Int32(UInt8(ascii: "C"))) else { return .connectionLost(lastErrorMessage) }
+        let text = field(Int32(UInt8(ascii: "M"))) ?? lastErrorMessage
         // The server closes the connection after these errors: shutdown, crash, dropped database or recovery conflict.
         if ["57P01", "57P02", "57P03", "57P04", "57P05"].contains(state) { return .connectionLost(text) }
         return .server(
@@ -128,7 +128,7 @@ final class LibpqHandle {
     /// Sends a cancel request for the running statement from a separate thread. PQcancel has no timeout and blocks
     /// indefinitely if the server is suspended.
     func cancel() {
-        guard let request = PQgetCancel(pg) else { return }
+        guard let request = PQgetCancel(pgConn) else { return }
         // Ownership of the pointer passes to the new thread.
         let address = UInt(bitPattern: request)
         let code = DedicatedThread.start(name: "sql cancel", stackBytes: 256 * 1024) {

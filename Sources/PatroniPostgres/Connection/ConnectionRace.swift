@@ -13,62 +13,62 @@ struct ConnectionRace {
 
         var socket: pollfd {
             let events = status == PGRES_POLLING_READING ? POLLIN : POLLOUT
-            return pollfd(fd: PQsocket(handle.pg), events: Int16(events), revents: 0)
+            return pollfd(fd: PQsocket(handle.pgConn), events: Int16(events), revents: 0)
         }
     }
 
-    private var pending: ArraySlice<ConnectionString>
-    private var running: [PendingConnection] = []
+    private var unstartedAttempts: ArraySlice<ConnectionString>
+    private var runningAttempts: [PendingConnection] = []
     private var failures: [SQLError] = []
     /// The time at which the next attempt starts, even if earlier attempts are still in progress.
     private var nextAttemptTime = Moment(nanoseconds: 0)
 
-    init(_ attempts: [ConnectionString]) { pending = attempts[...] }
+    init(_ attempts: [ConnectionString]) { unstartedAttempts = attempts[...] }
 
-    var sockets: [pollfd] { running.map(\.socket) }
+    var sockets: [pollfd] { runningAttempts.map(\.socket) }
 
     /// Starts the attempts that are due and returns how long to wait for a response. Throws if all attempts have
     /// failed.
     mutating func startDueAttempts(at now: Moment, by deadline: Moment) throws(SQLError) -> Moment {
-        while running.isEmpty || now >= nextAttemptTime, let next = pending.popFirst() {
+        while runningAttempts.isEmpty || now >= nextAttemptTime, let next = unstartedAttempts.popFirst() {
             guard let handle = LibpqHandle.start(next) else { throw .cannotConnect(.other, message: "out of memory") }
             // Verbose mode adds the SQLSTATE to the message, which is the only way to obtain it before the connection
             // is established.
-            PQsetErrorVerbosity(handle.pg, PQERRORS_VERBOSE)
-            if PQstatus(handle.pg) == CONNECTION_BAD {
+            PQsetErrorVerbosity(handle.pgConn, PQERRORS_VERBOSE)
+            if PQstatus(handle.pgConn) == CONNECTION_BAD {
                 failures.append(handle.connectError)
                 continue
             }
-            running.append(PendingConnection(handle: handle))
-            let timeSlice = (deadline - now) / (pending.count + 1)
+            runningAttempts.append(PendingConnection(handle: handle))
+            let timeSlice = (deadline - now) / (unstartedAttempts.count + 1)
             nextAttemptTime =
                 now + min(timeSlice, next["connect_timeout"].flatMap { Int($0) }.map { .seconds(max(2, $0)) } ?? timeSlice)
         }
-        if running.isEmpty { throw combinedError }
-        return pending.isEmpty ? deadline : min(deadline, nextAttemptTime)
+        if runningAttempts.isEmpty { throw combinedError }
+        return unstartedAttempts.isEmpty ? deadline : min(deadline, nextAttemptTime)
     }
 
     /// Advances the attempts whose socket is ready, and returns the first that has connected.
     mutating func advance(_ sockets: [pollfd]) -> LibpqHandle? {
         var stillRunning: [PendingConnection] = []
-        for (var attempt, socket) in zip(running, sockets) {
-            if socket.revents != 0 { attempt.status = PQconnectPoll(attempt.handle.pg) }
+        for (var attempt, socket) in zip(runningAttempts, sockets) {
+            if socket.revents != 0 { attempt.status = PQconnectPoll(attempt.handle.pgConn) }
             if attempt.status == PGRES_POLLING_OK { return attempt.handle }
-            if attempt.status == PGRES_POLLING_FAILED || PQstatus(attempt.handle.pg) == CONNECTION_BAD {
+            if attempt.status == PGRES_POLLING_FAILED || PQstatus(attempt.handle.pgConn) == CONNECTION_BAD {
                 failures.append(attempt.handle.connectError)
             } else {
                 stillRunning.append(attempt)
             }
         }
-        running = stillRunning
+        runningAttempts = stillRunning
         return nil
     }
 
     /// The error to throw at the deadline. It includes the addresses that have not responded.
     var timeoutError: SQLError {
         var all = self
-        all.failures += running.map {
-            .cannotConnect(.timedOut, message: "no answer from \($0.handle.host) in time")
+        all.failures += runningAttempts.map {
+            .cannotConnect(.timedOut, message: "no answer from \($0.handle.hostAndPort) in time")
         }
         return all.combinedError
     }

@@ -34,7 +34,7 @@ package struct SQLRow: Sendable, Hashable {
     package func time(_ name: String) -> WallTime? { int(name).map { WallTime(microseconds: $0) } }
 
     /// Returns SQL that converts a timestamptz to microseconds since 1970, independent of the time zone and date style.
-    package static func epoch(_ expression: String) -> String {
+    package static func epochMicroseconds(_ expression: String) -> String {
         "(pg_catalog.date_part('epoch', \(expression)) * 1000000)::bigint"
     }
 }

@@ -10,7 +10,7 @@ package struct ConnectionStringError: Error, Sendable, Hashable, CustomStringCon
 extension ConnectionString {
     /// Parses `key=value key='value'` or `postgresql://…`. Omitted parameters default to `PGHOST` and the other
     /// environment variables.
-    package init(typed text: String) throws(ConnectionStringError) {
+    package init(userInput text: String) throws(ConnectionStringError) {
         self.init()
         var errorMessage: UnsafeMutablePointer<CChar>?
         guard let options = PQconninfoParse(text, &errorMessage) else {

@@ -17,7 +17,7 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
     }
 
     /// The order in which Patroni writes keywords. Other keywords follow in alphabetical order.
-    private static let order = [
+    private static let keywordOrder = [
         "dbname", "user", "passfile", "password", "host", "port", "sslmode", "sslcompression", "sslcert", "sslkey",
         "sslpassword", "sslrootcert", "sslcrl", "sslcrldir", "application_name", "krbsrvname", "gssencmode",
         "channel_binding", "target_session_attrs", "sslnegotiation",
@@ -25,8 +25,8 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
 
     /// The parameters as `key=value key=value` with escaped values, which both libpq and Patroni can parse.
     package var text: String {
-        let known = Self.order.filter { parameters[$0] != nil }
-        let others = parameters.keys.filter { !Self.order.contains($0) }.sorted()
+        let known = Self.keywordOrder.filter { parameters[$0] != nil }
+        let others = parameters.keys.filter { !Self.keywordOrder.contains($0) }.sorted()
         return (known + others).map { "\($0)=\(Self.escape(parameters[$0] ?? ""))" }.joined(separator: " ")
     }
 

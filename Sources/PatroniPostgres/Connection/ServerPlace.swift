@@ -41,23 +41,23 @@ extension PostgresSettings {
 extension Postmaster {
     /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`. An earlier agent might have
     /// started the server before the settings were changed.
-    package func listenSettings(differingFrom wanted: ListenSettings, by deadline: Moment) async -> ListenSettings? {
-        await pidFile(by: deadline)?.listenSettings(differingFrom: wanted)
+    package func listenSettings(differingFrom desired: ListenSettings, by deadline: Moment) async -> ListenSettings? {
+        await pidFile(by: deadline)?.listenSettings(differingFrom: desired)
     }
 }
 
 extension PostmasterFile {
-    func listenSettings(differingFrom wanted: ListenSettings) -> ListenSettings? {
-        var actual = wanted
-        if let port, port != wanted.port {
+    func listenSettings(differingFrom desired: ListenSettings) -> ListenSettings? {
+        var actual = desired
+        if let port, port != desired.port {
             actual.port = port
             // If clients use a different port than the server listens on, that port is known only from the
             // configuration.
-            if wanted.connectAddress.port == wanted.port { actual.connectAddress.port = port }
+            if desired.connectAddress.port == desired.port { actual.connectAddress.port = port }
             if let socketDirectory { actual.socketDirectories = socketDirectory }
         }
-        let addresses = wanted.listenAddresses.split(separator: ",").map(\.trimmed)
+        let addresses = desired.listenAddresses.split(separator: ",").map(\.trimmed)
         if let listenAddress, !addresses.contains(listenAddress) { actual.listenAddresses = listenAddress }
-        return actual == wanted ? nil : actual
+        return actual == desired ? nil : actual
     }
 }

@@ -21,7 +21,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Returns nil if the remote source is only a WAL archive.
-    package init?(_ remote: RemoteSource) {
+    package init?(_ remote: StandbyClusterSource) {
         guard remote.hasServer else { return nil }
         host = remote.hosts.map(Self.normalizedList)
         port = remote.ports.map(Self.normalizedList)
@@ -46,7 +46,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Returns the same hosts with `first` moved to the front.
-    package func beginning(with first: ServerAddress?) -> ServerAddress {
+    package func movingToFront(_ first: ServerAddress?) -> ServerAddress {
         let each = individualAddresses
         guard let first, each.count > 1, each[0] != first, each.contains(first) else { return self }
         let sorted = [first] + each.filter { $0 != first }

@@ -43,7 +43,7 @@ struct DataDirectoryPreparer {
     /// Removes empty lock files from socket directories that the agent does not configure. Finding those directories runs the
     /// `postgres` binary, so it is done only after a failed start.
     func removeEmptyLockFilesInDefaultDirectories(_ server: LocalServer) async {
-        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
         await removeEmptyLockFiles(
             socketDirectories: await values.value("unix_socket_directories", by: time.now + .seconds(2)))
     }

@@ -30,7 +30,7 @@ package struct LocalServer: Sendable, Equatable {
 
 /// The paths of a server's files.
 package struct ServerFiles: Sendable, Equatable {
-    package var data: FilePath
+    package var dataDirectory: FilePath
     package var configurationDirectory: FilePath
     var configuration: FilePath
     package var baseConfiguration: FilePath
@@ -39,33 +39,33 @@ package struct ServerFiles: Sendable, Equatable {
     var automaticConfiguration: FilePath
     var standbySignal: FilePath
     var recoverySignal: FilePath
-    package var wal: FilePath
+    package var walDirectory: FilePath
     var archiveStatus: FilePath
 
     init(_ settings: PostgresSettings) {
-        data = settings.dataDirectory
-        configurationDirectory = settings.configDirectory.isEmpty ? data : settings.configDirectory
+        dataDirectory = settings.dataDirectory
+        configurationDirectory = settings.configDirectory.isEmpty ? dataDirectory : settings.configDirectory
         configuration = configurationDirectory.appending("\(settings.configBaseName).conf")
         baseConfiguration = configurationDirectory.appending("\(settings.configBaseName).base.conf")
         hostBasedAuthentication = configurationDirectory.appending("pg_hba.conf")
         identityMap = configurationDirectory.appending("pg_ident.conf")
-        automaticConfiguration = data.appending("postgresql.auto.conf")
-        standbySignal = data.appending("standby.signal")
-        recoverySignal = data.appending("recovery.signal")
-        wal = data.appending("pg_wal")
-        archiveStatus = wal.appending("archive_status")
+        automaticConfiguration = dataDirectory.appending("postgresql.auto.conf")
+        standbySignal = dataDirectory.appending("standby.signal")
+        recoverySignal = dataDirectory.appending("recovery.signal")
+        walDirectory = dataDirectory.appending("pg_wal")
+        archiveStatus = walDirectory.appending("archive_status")
     }
 
     /// Returns the path of the file's backup copy in the data directory, from which a cloned replica restores it
     /// (CFG-257).
-    func backup(of file: FilePath) -> FilePath { data.appending(file.fileName + ".backup") }
+    func backup(of file: FilePath) -> FilePath { dataDirectory.appending(file.fileName + ".backup") }
 
     /// Returns the paths in the data directory from which `file` can be restored: the agent's backup copy, then the
     /// file that initdb wrote.
-    func sources(of file: FilePath) -> [FilePath] {
+    func restoreSources(of file: FilePath) -> [FilePath] {
         let own =
             file == configuration ? [file.fileName, "postgresql.conf"] : [file.fileName]
-        return ([backup(of: file)] + own.map { data.appending($0) }).filter { $0 != file }
+        return ([backup(of: file)] + own.map { dataDirectory.appending($0) }).filter { $0 != file }
     }
 
 }

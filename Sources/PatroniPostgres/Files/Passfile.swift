@@ -46,7 +46,7 @@ enum Passfile {
 
     /// Returns the fallback path in the data directory. Base backups and pg_rewind skip names that begin with
     /// `pgsql_tmp`, so the password is not copied.
-    static func fallbackPath(_ files: ServerFiles) -> FilePath { files.data.appending("pgsql_tmp.pgpass") }
+    static func fallbackPath(_ files: ServerFiles) -> FilePath { files.dataDirectory.appending("pgsql_tmp.pgpass") }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }
 

@@ -26,7 +26,7 @@ struct RunningRecovery: Sendable, Equatable {
     var receiver: Receiver?
     var hasStandbySignal: Bool
     /// The contents of the passfile named in `primary_conninfo`, or nil if it cannot be read.
-    var passfile: String?
+    var passfileContents: String?
 
     struct Receiver: Sendable, Equatable {
         var conninfo: String
@@ -106,7 +106,7 @@ extension RecoveryConfiguration {
             for keyword in ["dbname", "password", "sslpassword"] { current[keyword] = written[keyword] }
         }
         if current["passfile"] != nil, current["password"] == nil, let password = desired["password"] {
-            guard let passfile = running.passfile, Passfile.matches(passfile, desired) else {
+            guard let passfile = running.passfileContents, Passfile.matches(passfile, desired) else {
                 return "primary_conninfo: the passfile holds other passwords"
             }
             current["password"] = password

@@ -27,7 +27,7 @@ enum RecoveryConfiguration {
     /// Returns settings to replicate from `endpoint` through this member's slot, or from no server if `endpoint` is nil
     /// (HA-251 to HA-253). In a standby cluster, the archive settings come from `standbyCluster` (HA-225).
     static func following(
-        _ endpoint: Endpoint?, _ server: LocalServer, useSlots: Bool, in standbyCluster: RemoteSource? = nil
+        _ endpoint: Endpoint?, _ server: LocalServer, useSlots: Bool, in standbyCluster: StandbyClusterSource? = nil
     ) -> RecoverySettings {
         let parameters = parameters(server, standbyCluster)
         guard let endpoint else { return RecoverySettings(parameters: parameters) }
@@ -39,11 +39,11 @@ enum RecoveryConfiguration {
     /// is a host that is known to respond. It is listed first, because a WAL receiver would hang on an unresponsive
     /// host before it.
     static func following(
-        remote: RemoteSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
+        remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
     ) -> RecoverySettings {
         var parameters = parameters(server, remote)
         if let delay = remote.recoveryMinApplyDelay { parameters["recovery_min_apply_delay"] = delay }
-        guard let address = ServerAddress(remote)?.beginning(with: first) else {
+        guard let address = ServerAddress(remote)?.movingToFront(first) else {
             return RecoverySettings(parameters: parameters)
         }
         let slot = remote.slotName.map { MemberName($0).slotName }
@@ -64,19 +64,19 @@ enum RecoveryConfiguration {
     /// Settings that clear the recovery target, because a target in an included file would pause, promote or stop a
     /// replica. They change only at a start, and PostgreSQL logs an error at every reload if one is removed. Primaries
     /// therefore keep them after a promotion.
-    static let noTarget: Parameters = [
+    static let clearedTargetSettings: Parameters = [
         "recovery_target": "", "recovery_target_lsn": "", "recovery_target_name": "", "recovery_target_time": "",
         "recovery_target_timeline": "latest", "recovery_target_xid": "",
     ]
 
     /// Returns the recovery settings that do not depend on the upstream.
-    private static func parameters(_ server: LocalServer, _ standbyCluster: RemoteSource?) -> Parameters {
+    private static func parameters(_ server: LocalServer, _ standbyCluster: StandbyClusterSource?) -> Parameters {
         var parameters = ServerParameters.recoveryConfiguration(server).filter { name in
             let name = name.lowercased()
             return !name.hasPrefix("recovery_target") && name != "primary_conninfo" && name != "primary_slot_name"
                 && name != "standby_mode"
         }
-        for (name, value) in noTarget.sorted { parameters[name] = value }
+        for (name, value) in clearedTargetSettings.sorted { parameters[name] = value }
         if let command = standbyCluster?.restoreCommand { parameters["restore_command"] = command }
         if let command = standbyCluster?.archiveCleanupCommand { parameters["archive_cleanup_command"] = command }
         return parameters
@@ -85,7 +85,7 @@ enum RecoveryConfiguration {
     /// Returns settings to replicate from a member. No upstream is set if the member is the local one or has not
     /// published its address (HA-252).
     static func following(
-        _ member: Member?, _ server: LocalServer, useSlots: Bool, in standbyCluster: RemoteSource? = nil
+        _ member: Member?, _ server: LocalServer, useSlots: Bool, in standbyCluster: StandbyClusterSource? = nil
     ) -> RecoverySettings {
         let other = member.flatMap { $0.name == server.name ? nil : $0.endpoint }
         return following(other, server, useSlots: useSlots, in: standbyCluster)

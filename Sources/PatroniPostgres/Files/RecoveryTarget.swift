@@ -6,7 +6,7 @@ import SystemPackage
 
 /// The point at which a point-in-time recovery stops.
 struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
-    private static let stopPoints = [
+    private static let stopPointParameters = [
         "recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time", "recovery_target_xid",
     ]
 
@@ -20,7 +20,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
             guard let setting = ConfigurationLine(line) else { continue }
             let (name, value) = (setting.name, setting.value)
             let isTimeline = name == "recovery_target_timeline"
-            guard isTimeline || Self.stopPoints.contains(name) else { continue }
+            guard isTimeline || Self.stopPointParameters.contains(name) else { continue }
             settings[name] = value.isEmpty || isTimeline && value == "latest" ? nil : value
         }
         if settings.isEmpty { return nil }
@@ -31,7 +31,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     static func pending(in files: ServerFiles) -> RecoveryTarget? {
         let isStandby = FileReading.exists(files.standbySignal)
         let isRecovery = FileReading.exists(files.recoverySignal)
-        guard isRecovery || isStandby && FileReading.exists(files.data.appending("backup_label")) else { return nil }
+        guard isRecovery || isStandby && FileReading.exists(files.dataDirectory.appending("backup_label")) else { return nil }
         let texts = [files.configuration, files.automaticConfiguration].compactMap {
             try? FileReading.text($0, limit: ServerFileWriter.maximumFileSize)
         }
@@ -40,7 +40,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Whether a stop point is set. If only a timeline is set, recovery runs to the end of the archive.
-    var hasStopPoint: Bool { Self.stopPoints.contains { settings[$0] != nil } }
+    var hasStopPoint: Bool { Self.stopPointParameters.contains { settings[$0] != nil } }
 
     var description: String { settings.sorted.map { "\($0.name) = '\($0.value)'" }.joined(separator: ", ") }
 }

@@ -43,7 +43,7 @@ extension ServerConfiguration {
             let writer = ServerFileWriter(files: files)
             try writer.createConfigurationDirectory()
             for path in saved where !FileReading.exists(path) {
-                if let source = files.sources(of: path).first(where: FileReading.exists) {
+                if let source = files.restoreSources(of: path).first(where: FileReading.exists) {
                     try writer.copy(source, to: path)
                 } else if path == files.identityMap {
                     _ = try writer.create(path)
@@ -72,7 +72,7 @@ extension ServerConfiguration {
     func prepareRestored(_ parameters: Parameters) async throws(FileError) {
         try await restoreFromBackups(parameters)
         let trigger = ServerParameters.recoveryConfiguration(server)["promote_trigger_file"] ?? "promote"
-        let path = server.files.data.pushing(FilePath(trigger))
+        let path = server.files.dataDirectory.pushing(FilePath(trigger))
         try await offPool { () throws(FileError) in try DurableFile.remove(path) }
     }
 }

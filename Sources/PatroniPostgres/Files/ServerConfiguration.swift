@@ -61,13 +61,13 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Renders postgresql.conf, with warnings about values that were omitted or corrected (CFG-255, CFG-265).
-    package func text(_ wanted: DesiredConfiguration) -> (text: String, warnings: [String]) {
-        var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
-        if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
+    package func text(_ desired: DesiredConfiguration) -> (text: String, warnings: [String]) {
+        var parameters = desired.parameters.filter { !ParameterRules.isRecoverySetting($0) }
+        if desired.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
         let include = server.settings.customConfigurationFile?.string ?? files.baseConfiguration.fileName
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []
-        let isTrusting = wanted.access != .configured
+        let isTrusting = desired.access != .configured
         for (name, value) in parameters.sorted where !(isTrusting && name.lowercased() == "hba_file") {
             let checked = ParameterRules.check(name, value, version: server.version) {
                 knownSettings.contains($0.lowercased())
@@ -79,13 +79,13 @@ package struct ServerConfiguration: Sendable {
             text += ConfigurationText.setting("hba_file", files.hostBasedAuthentication.string)
         }
         if parameters["ident_file"] == nil { text += ConfigurationText.setting("ident_file", files.identityMap.string) }
-        if let recovery = wanted.recovery {
+        if let recovery = desired.recovery {
             let section = RecoveryConfiguration.text(recovery, server)
             text += section.text
             warnings += section.warnings
-        } else if !wanted.keepsExistingRecovery {
+        } else if !desired.keepsExistingRecovery {
             text += "\n# no recovery target\n"
-            for (name, value) in RecoveryConfiguration.noTarget.sorted {
+            for (name, value) in RecoveryConfiguration.clearedTargetSettings.sorted {
                 text += ConfigurationText.setting(name, value)
             }
         }
@@ -93,13 +93,13 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Updates all files to match `wanted` and returns which ones changed. Files that already match are not rewritten.
-    func apply(_ wanted: DesiredConfiguration) async throws(FileError) -> ConfigurationChange {
+    func apply(_ desired: DesiredConfiguration) async throws(FileError) -> ConfigurationChange {
         try await changeOffPool(files.configuration) { () throws(FileError) -> ConfigurationChange in
-            try applyBlocking(wanted)
+            try applyBlocking(desired)
         }
     }
 
-    private func applyBlocking(_ wanted: DesiredConfiguration) throws(FileError) -> ConfigurationChange {
+    private func applyBlocking(_ desired: DesiredConfiguration) throws(FileError) -> ConfigurationChange {
         var change = ConfigurationChange()
         func record(_ file: ConfigurationFile, _ isWritten: Bool) {
             if isWritten { change.files.insert(file) }
@@ -107,24 +107,24 @@ package struct ServerConfiguration: Sendable {
         try writer.createConfigurationDirectory()
         if server.settings.customConfigurationFile == nil { try writer.ensureBaseConfiguration() }
         var effective = server
-        if let upstream = wanted.recovery?.upstream, upstream["password"] != nil {
+        if let upstream = desired.recovery?.upstream, upstream["password"] != nil {
             let passfile = try Passfile.write(upstream, for: server)
             record(.passfile, passfile.isChanged)
             effective.settings.passfile = passfile.path
             if let warning = passfile.warning { change.warnings.append(warning) }
         }
-        let (text, warnings) = ServerConfiguration(effective, knownSettings: knownSettings).text(wanted)
+        let (text, warnings) = ServerConfiguration(effective, knownSettings: knownSettings).text(desired)
         change.warnings += warnings
         record(.configuration, try writer.write(files.configuration, text))
-        if !wanted.keepsExistingRecovery {
+        if !desired.keepsExistingRecovery {
             let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.maximumFileSize)
             if let target = automatic.flatMap(RecoveryTarget.init(configuration:)) {
                 change.warnings.append("removing \(target) from \"\(files.automaticConfiguration)\"")
             }
-            record(.automaticConfiguration, try writer.stripAutomaticConfiguration())
-            record(.signal, try writeSignals(wanted.recovery?.signal))
+            record(.automaticConfiguration, try writer.removeRecoverySettingsFromAutoConf())
+            record(.signal, try writeSignals(desired.recovery?.signal))
         }
-        let access = authenticationFileContents(wanted)
+        let access = authenticationFileContents(desired)
         if let text = access.hostBased {
             record(.hostBasedAuthentication, try writer.write(files.hostBasedAuthentication, text))
         }
@@ -134,10 +134,10 @@ package struct ServerConfiguration: Sendable {
 
     /// Returns the contents of pg_hba.conf and pg_ident.conf, or nil for a file that is left unchanged (CFG-101,
     /// CFG-103, CFG-534).
-    func authenticationFileContents(_ wanted: DesiredConfiguration) -> (hostBased: String?, identityMap: String?) {
-        if wanted.access == .trust { return (HostBasedAuthentication.trustRules(server.settings), nil) }
+    func authenticationFileContents(_ desired: DesiredConfiguration) -> (hostBased: String?, identityMap: String?) {
+        if desired.access == .trust { return (HostBasedAuthentication.trustRules(server.settings), nil) }
         func text(_ lines: [String]?, _ parameter: String, _ ownPath: FilePath) -> String? {
-            guard let lines, !lines.isEmpty, (wanted.parameters[parameter] ?? ownPath.string) == ownPath.string else {
+            guard let lines, !lines.isEmpty, (desired.parameters[parameter] ?? ownPath.string) == ownPath.string else {
                 return nil
             }
             return HostBasedAuthentication.text(lines)

@@ -18,11 +18,11 @@ package struct ServerFileWriter: Sendable {
     func write(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
         // Symbolic links are followed, because Debian links configuration files to other locations.
         let path = FileReading.realPath(path) ?? path
-        let wanted = mode ?? self.mode(of: path)
+        let desired = mode ?? self.mode(of: path)
         if let current = try? FileReading.bytes(path, limit: Self.maximumFileSize), current.elementsEqual(text.utf8) {
-            if Self.permissions(path) == wanted { return false }
+            if Self.permissions(path) == desired { return false }
         }
-        try AtomicFile.write(path, text, mode: wanted)
+        try AtomicFile.write(path, text, mode: desired)
         inheritOwner(path)
         return true
     }
@@ -52,7 +52,7 @@ package struct ServerFileWriter: Sendable {
     func createConfigurationDirectory() throws(FileError) {
         if FileReading.exists(files.configurationDirectory) { return }
         try FileTree.create(files.configurationDirectory)
-        setOwner(of: files.configurationDirectory, toOwnerOf: files.data)
+        setOwner(of: files.configurationDirectory, toOwnerOf: files.dataDirectory)
     }
 
     /// Creates the base configuration file if it is missing. The agent's file includes it for the operator's own
@@ -61,7 +61,7 @@ package struct ServerFileWriter: Sendable {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
-            [files.configuration] + files.sources(of: files.baseConfiguration) + files.sources(of: files.configuration)
+            [files.configuration] + files.restoreSources(of: files.baseConfiguration) + files.restoreSources(of: files.configuration)
         for path in all where FileReading.exists(path) {
             // A file that includes the base configuration cannot serve as the base configuration.
             if try FileReading.text(path, limit: Self.maximumFileSize).contains(include) { continue }
@@ -83,9 +83,9 @@ package struct ServerFileWriter: Sendable {
     /// Returns the mode for a file. In the data directory it is 0600 or 0640, matching the directory. Elsewhere the
     /// umask applies (CFG-264).
     func mode(of path: FilePath) -> UInt32 {
-        let inside = [files.data, FileReading.realPath(files.data) ?? files.data].contains { path.starts(with: $0) }
+        let inside = [files.dataDirectory, FileReading.realPath(files.dataDirectory) ?? files.dataDirectory].contains { path.starts(with: $0) }
         guard inside else { return 0o666 & ~Self.umask }
-        return ((Self.permissions(files.data) ?? 0) & 0o050) == 0o050 ? 0o640 : 0o600
+        return ((Self.permissions(files.dataDirectory) ?? 0) & 0o050) == 0o050 ? 0o640 : 0o600
     }
 
     static func permissions(_ path: FilePath) -> UInt32? { (try? FileOwnership.of(path))?.mode }
@@ -101,12 +101,12 @@ package struct ServerFileWriter: Sendable {
     package static let maximumFileSize = 16 << 20
 
     /// Removes recovery settings from postgresql.auto.conf, where they would override the agent's (CFG-261).
-    func stripAutomaticConfiguration() throws(FileError) -> Bool {
+    func removeRecoverySettingsFromAutoConf() throws(FileError) -> Bool {
         let path = files.automaticConfiguration
         guard let text = try? FileReading.text(path, limit: Self.maximumFileSize) else { return false }
         let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
         let kept = lines.filter { line in
-            ConfigurationLine(line).map { !ParameterRules.isRecovery($0.name) } ?? true
+            ConfigurationLine(line).map { !ParameterRules.isRecoverySetting($0.name) } ?? true
         }
         if kept.count == lines.count { return false }
         return try write(path, kept.joined(separator: "\n"))

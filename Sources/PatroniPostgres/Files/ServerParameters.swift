@@ -50,14 +50,14 @@ package enum ServerParameters {
     /// Returns the configured recovery settings. If `parameters` contains any, they replace the `recovery_conf` section
     /// (CFG-254).
     package static func recoveryConfiguration(_ server: LocalServer) -> Parameters {
-        let misplaced = Parameters(server.settings.parameters).filter(ParameterRules.isRecovery)
+        let misplaced = Parameters(server.settings.parameters).filter(ParameterRules.isRecoverySetting)
         return misplaced.isEmpty ? Parameters(server.settings.recoveryConfiguration) : misplaced
     }
 
     /// Returns the launch configuration for a postmaster with these parameters (HA-312).
     static func launch(_ server: LocalServer, _ parameters: Parameters) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: server.files.data, configurationFile: server.files.configuration,
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration,
             options: options(parameters))
     }
 
@@ -86,11 +86,11 @@ package enum ServerParameters {
         var result = parameters
         var pending = PendingRestart()
         for (name, label) in controlDataLabels {
-            guard let wanted = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }),
-                let needed = controlData[label].flatMap({ Int64($0.trimmed) }), needed > wanted
+            guard let desired = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }),
+                let needed = controlData[label].flatMap({ Int64($0.trimmed) }), needed > desired
             else { continue }
             result[name] = String(needed)
-            pending[name] = ParameterChange(oldValue: String(needed), newValue: String(wanted))
+            pending[name] = ParameterChange(oldValue: String(needed), newValue: String(desired))
         }
         return (result, pending)
     }

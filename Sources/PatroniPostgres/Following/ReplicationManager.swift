@@ -124,7 +124,7 @@ struct ReplicationManager {
         else { return false }
         let host = await connection.serverAddress
         await connection.close()
-        guard let host, address.beginning(with: host) != address.beginning(with: writer.preferredHost) else {
+        guard let host, address.movingToFront(host) != address.movingToFront(writer.preferredHost) else {
             return false
         }
         writer.prefer(host: host)

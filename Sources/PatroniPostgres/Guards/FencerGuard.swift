@@ -29,13 +29,13 @@ final class FencerGuard: Sendable {
         /// Whether a fencer must be running.
         var isEnabled = true
         /// The most recent write limit, or nil until the agent has set one.
-        var limit: LeaderLease.Limit?
+        var writeLimit: LeaderLease.Limit?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
-        var isAwaitingConfirmation: Bool { server?.hasExited == false && fencer?.hasExited == false && fencer?.seesServer == nil }
+        var isAwaitingConfirmation: Bool { server?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil }
 
         /// Whether a postmaster that the fencer cannot kill is running or might be running.
-        var isServerUnfenceable: Bool { postmasterLookupError != nil || fencer?.seesServer == false && server?.hasExited == false }
+        var isServerUnfenceable: Bool { postmasterLookupError != nil || fencer?.canKillPostmaster == false && server?.hasExited == false }
 
         /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
         /// absent.
@@ -80,7 +80,7 @@ final class FencerGuard: Sendable {
             state.isEnabled = isPending
             if isPending {
                 start(&state)
-                if let limit = state.limit { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.margin }) }
+                if let limit = state.writeLimit { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.margin }) }
             } else {
                 state.unreportedEvent = state.fencer?.lastKill ?? state.unreportedEvent
                 state.fencer.take()?.terminate()
@@ -90,7 +90,7 @@ final class FencerGuard: Sendable {
 
     func allowWrites(until end: Moment?) {
         state.withLock { state in
-            state.limit = end.map(LeaderLease.Limit.until) ?? .unlimited
+            state.writeLimit = end.map(LeaderLease.Limit.until) ?? .unlimited
             guard state.isEnabled else { return }
             if state.fencer?.hasExited != false, end != nil { start(&state) }
             state.fencer?.setDeadline(end.map { $0 - Fencing.margin })
@@ -98,7 +98,7 @@ final class FencerGuard: Sendable {
         }
     }
 
-    func holdsWrites(from moment: Moment?) { state.withLock { $0.fencer?.expectSuspension(from: moment) } }
+    func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectSuspension(from: moment) } }
 
     /// Passes a postmaster to the fencer. Call this for every postmaster as soon as it exists.
     func setPostmaster(_ server: ProcessHandle) {
@@ -113,7 +113,7 @@ final class FencerGuard: Sendable {
 
     /// The reason why a required fencer is not working, or nil if it works or is optional. A fencer that has just been
     /// given its postmaster has up to one second to find it.
-    var obstacle: String? {
+    var requiredFencerProblem: String? {
         get async {
             guard isRequired else { return nil }
             let time = SystemTime()
@@ -130,7 +130,7 @@ final class FencerGuard: Sendable {
 
     /// The reason why a required fencer cannot kill the server, which must then not remain a primary. It is nil if the
     /// fencer is optional.
-    var defect: String? {
+    var failureReason: String? {
         guard isRequired else { return nil }
         return state.withLock { state in
             state.isServerUnfenceable ? state.unavailabilityReason.map { "fencer.mode is required: \($0)" } : nil
@@ -140,12 +140,12 @@ final class FencerGuard: Sendable {
     /// The reason why no fencer is working, or nil if one is.
     var unavailabilityReason: String? { isOff ? "fencer.mode is off" : state.withLock { $0.unavailabilityReason } }
 
-    func newStrike() -> FencingEvent? {
+    func takeFencingEvent() -> FencingEvent? {
         state.withLock { state in
             let strike = state.fencer?.lastKill ?? state.unreportedEvent
             state.fencer?.clearLastKill()
             state.unreportedEvent = nil
-            return strike.map { FencingEvent(at: $0.at, processes: $0.processCount) }
+            return strike.map { FencingEvent(at: $0.at, terminatedProcessCount: $0.processCount) }
         }
     }
 

@@ -17,7 +17,7 @@ package struct LeaseGuards: LeaseGuard {
         let postgres = configuration.postgres
         let search = await Postmaster.find(
             dataDirectory: postgres.dataDirectory,
-            programs: PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames),
+            binaries: PostgresBinaries(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames),
             by: time.now + .seconds(2), time: time)
         (fencer, watchdog) = await offPool {
             (
@@ -30,26 +30,26 @@ package struct LeaseGuards: LeaseGuard {
     }
 
     /// The reason why the agent must not start, or nil if it may.
-    package var startupError: String? { get async { await fencer.obstacle } }
+    package var startupError: String? { get async { await fencer.requiredFencerProblem } }
 
     /// Shuts down the watchdog guard. Call this before the agent exits.
     package func finish() async { await watchdog.finish() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
-    package func setWatchdogDeadline(_ end: Moment?) { watchdog.leads(until: end) }
-    package func setSuspensionDeadline(_ moment: Moment?) { fencer.holdsWrites(from: moment) }
+    package func setWatchdogDeadline(_ end: Moment?) { watchdog.setLeaseExpiry(end) }
+    package func setSuspensionDeadline(_ moment: Moment?) { fencer.expectSuspension(from: moment) }
     package var hasFencer: Bool { fencer.unavailabilityReason == nil }
 
-    package var obstacle: String? {
+    package var promotionObstacle: String? {
         get async {
-            if let obstacle = await fencer.obstacle { return obstacle }
-            return await watchdog.obstacle
+            if let obstacle = await fencer.requiredFencerProblem { return obstacle }
+            return await watchdog.activationFailure
         }
     }
 
-    package var failureReason: String? { watchdog.defect ?? fencer.defect }
-    package func takeFencingEvent() -> FencingEvent? { fencer.newStrike() }
-    package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.follow(settings, cluster) }
+    package var stepDownReason: String? { watchdog.failureReason ?? fencer.failureReason }
+    package func takeFencingEvent() -> FencingEvent? { fencer.takeFencingEvent() }
+    package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.applySettings(settings, cluster) }
 
     package var summary: String? {
         Self.summary(fencer: fencer.unavailabilityReason, watchdog: watchdog.unavailabilityReason)

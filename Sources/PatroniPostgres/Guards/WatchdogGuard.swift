@@ -22,7 +22,7 @@ actor WatchdogGuard {
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
     /// The desired state and the latest result, which can be accessed without waiting for the device.
-    private nonisolated let shared: Mutex<SharedState>
+    private nonisolated let sharedState: Mutex<SharedState>
     private nonisolated let time: any TimeSource
     private nonisolated let log: Logger
     private var controller: WatchdogController
@@ -32,14 +32,14 @@ actor WatchdogGuard {
     /// Creates the guard. This call blocks while it checks the device file.
     init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, time: any TimeSource, log: Logger) {
         let target = WatchdogTarget(settings, cluster)
-        shared = Mutex(SharedState(target: target, problem: target.problem))
+        sharedState = Mutex(SharedState(target: target, problem: target.problem))
         controller = WatchdogController(log: log)
         self.time = time
         self.log = log
     }
 
-    nonisolated func leads(until end: Moment?) {
-        let skipsUpdate = shared.withLock { state in
+    nonisolated func setLeaseExpiry(_ end: Moment?) {
+        let skipsUpdate = sharedState.withLock { state in
             defer { state.target.leaseExpiry = end }
             // If the leader requires a watchdog, every renewal must verify that the device is still available.
             if state.target.settings.mode == .required { return false }
@@ -49,8 +49,8 @@ actor WatchdogGuard {
         if !skipsUpdate { scheduleUpdate() }
     }
 
-    nonisolated func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {
-        shared.withLock { $0.target = WatchdogTarget(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
+    nonisolated func applySettings(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {
+        sharedState.withLock { $0.target = WatchdogTarget(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
         scheduleUpdate()
     }
 
@@ -60,14 +60,14 @@ actor WatchdogGuard {
     private func update() {
         alarm?.cancel()
         timerGeneration += 1
-        let target = shared.withLock { state in
+        let target = sharedState.withLock { state in
             state.retryTime = nil
             return state.target
         }
         let next = controller.update(target, at: time.now)
         let problem = controller.problem(target, at: time.now)
         let retryTime = controller.nextRetry(target)
-        shared.withLock { ($0.problem, $0.retryTime) = (problem, retryTime) }
+        sharedState.withLock { ($0.problem, $0.retryTime) = (problem, retryTime) }
         alarm = next.map { [timerGeneration] at in
             time.alarm(at: at) { [weak self] in Task { await self?.handleTimer(timerGeneration) } }
         }
@@ -80,22 +80,22 @@ actor WatchdogGuard {
 
     /// Activates the device if necessary. The value is the reason why a required device could not be activated
     /// (HA-127).
-    nonisolated var obstacle: String? {
+    nonisolated var activationFailure: String? {
         get async {
             await update()
-            return shared.withLock { state in
+            return sharedState.withLock { state in
                 state.target.leaseExpiry == nil || state.target.settings.mode != .required
                     ? nil : state.problem.map { "Not promoting self because watchdog could not be activated: \($0)" }
             }
         }
     }
 
-    nonisolated var defect: String? {
-        shared.withLock { $0.target.settings.mode == .required ? $0.problem?.description : nil }
+    nonisolated var failureReason: String? {
+        sharedState.withLock { $0.target.settings.mode == .required ? $0.problem?.description : nil }
     }
 
     /// The reason why the watchdog provides no protection, or nil if it does.
-    nonisolated var unavailabilityReason: String? { shared.withLock { $0.problem?.finding } }
+    nonisolated var unavailabilityReason: String? { sharedState.withLock { $0.problem?.finding } }
 
     /// Updates the device one last time. Call this before the agent exits.
     func finish() {

@@ -126,7 +126,7 @@ struct WatchdogController {
             log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni has ended.")
         }
         log.info(
-            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slack) seconds")
+            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds")
         return device
     }
 
@@ -167,7 +167,7 @@ struct WatchdogController {
         if isRenewed {
             if let appliedTarget, !appliedTarget.hasSameSettings(as: target) {
                 log.info(
-                    "\(device.name) updated with \(device.timeout) second timeout, timing slack \(target.slack) seconds"
+                    "\(device.name) updated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds"
                 )
             }
             appliedTarget = target

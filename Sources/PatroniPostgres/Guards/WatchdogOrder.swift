@@ -31,7 +31,7 @@ struct WatchdogTarget: Sendable, Equatable {
     /// The number of seconds without a keepalive after which the device resets the node.
     var timeout: Int { settings.safetyMargin.map { ttl - $0 } ?? ttl / 2 }
     /// The number of seconds by which an HA cycle can exceed `loop_wait` before the node is reset.
-    var slack: Int { timeout - loopWait }
+    var slackSeconds: Int { timeout - loopWait }
 
     /// The device driver, or nil if the configured driver is unknown.
     var driver: WatchdogDevice.Driver? {
@@ -48,7 +48,7 @@ struct WatchdogTarget: Sendable, Equatable {
         guard driver != nil else {
             return WatchdogProblem(finding: "there is no such watchdog.driver", remedy: "remove the setting")
         }
-        if slack < 0 {
+        if slackSeconds < 0 {
             return WatchdogProblem(
                 finding: "the watchdog's timeout would be \(timeout) s, less than loop_wait (\(loopWait) s)",
                 remedy: "raise ttl (\(ttl) s), or lower loop_wait or watchdog.safety_margin")
@@ -74,17 +74,17 @@ enum KeepaliveTiming {
 
     /// Returns the time of the last safe keepalive. A later one would keep the node running after the lease has
     /// expired.
-    static func latest(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - resetMargin }
+    static func lastSafeKeepalive(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - resetMargin }
 
     static func isSafe(at now: Moment, timeout: Int, until end: Moment) -> Bool {
-        now <= latest(timeout: timeout, until: end) + timerTolerance
+        now <= lastSafeKeepalive(timeout: timeout, until: end) + timerTolerance
     }
 
     /// Returns the time of the next keepalive if the lease is not renewed first, or nil if no keepalive is safe.
     /// Keepalives are sent every half timeout and at the last safe moment, so that the agent has its whole lease to
     /// stop PostgreSQL.
     static func next(after now: Moment, timeout: Int, until end: Moment) -> Moment? {
-        let latest = latest(timeout: timeout, until: end)
+        let latest = lastSafeKeepalive(timeout: timeout, until: end)
         return now < latest ? min(latest, now + .seconds(Int64(timeout)) / 2) : nil
     }
 }

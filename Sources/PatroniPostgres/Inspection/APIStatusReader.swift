@@ -33,7 +33,7 @@ final class APIStatusReader: Sendable {
         do throws(SQLError) {
             let server = try await connection.queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
             let senders = (try? await connection.walSenders(by: deadline)) ?? []
-            let status = await unreplayedWAL.adding(to: .running(server), by: deadline)
+            let status = await unreplayedWAL.addingEndOfLocalWAL(to: .running(server), by: deadline)
             return ServerReading(status: status, walSenders: senders, requestedAt: requestedAt)
         } catch {
             // If nothing listens at the address, the server might have exited since the last observation.

@@ -29,7 +29,7 @@ extension ControlDataReader {
         let arguments = [
             "--path=\(dataDirectory.appending("pg_wal"))", "-t", "\(timeline)", "-s", "\(position)", "-n", "1",
         ]
-        let result = try? await programs.run(.walDump, arguments, english: true, by: deadline)
+        let result = try? await binaries.run(.walDump, arguments, english: true, by: deadline)
         guard let record = result.flatMap({ WALDumpRecord($0.output) }), record.lsn == position else { return nil }
         return record
     }

@@ -16,12 +16,12 @@ package struct ControlDataError: Error, Sendable, Hashable, CustomStringConverti
 /// pg_controldata is used.
 package struct ControlDataReader: Sendable {
     package var dataDirectory: FilePath
-    package var programs: PostgresPrograms
+    package var binaries: PostgresBinaries
     private let time: any TimeSource
 
-    package init(dataDirectory: FilePath, programs: PostgresPrograms, time: any TimeSource = SystemTime()) {
+    package init(dataDirectory: FilePath, binaries: PostgresBinaries, time: any TimeSource = SystemTime()) {
         self.dataDirectory = dataDirectory
-        self.programs = programs
+        self.binaries = binaries
         self.time = time
     }
 
@@ -88,7 +88,7 @@ package struct ControlDataReader: Sendable {
     package func report(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(.controlData, [dataDirectory.string], english: true, by: deadline)
+            result = try await binaries.run(.controlData, [dataDirectory.string], english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
         guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.errorSummary)") }
         // pg_controldata prints the values despite a wrong checksum, but PostgreSQL refuses to start.

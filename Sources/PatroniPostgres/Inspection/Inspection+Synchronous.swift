@@ -8,7 +8,7 @@ import PatroniSupport
 extension ServerInspector {
     /// Queries the standby names and the flush LSN. It runs first, so a standby that later reaches this LSN has all WAL
     /// written before it (HA-182).
-    private static let settings = PreparedStatement(
+    private static let settingsQuery = PreparedStatement(
         "patroni_synchronous",
         """
         SELECT current_setting('synchronous_standby_names') AS names, current_setting('synchronous_commit') AS level,
@@ -16,7 +16,7 @@ extension ServerInspector {
         """)
 
     /// Queries the WAL senders together with their slots, because any client can choose its `application_name`.
-    private static let streams = PreparedStatement(
+    private static let walSendersQuery = PreparedStatement(
         "patroni_streams",
         """
         SELECT a.application_name, w.state, w.sync_state, w.write_lsn, w.flush_lsn, w.replay_lsn,
@@ -27,11 +27,11 @@ extension ServerInspector {
 
     /// Returns the state of synchronous replication. Throws on a replica.
     func synchronousStatus(by deadline: Moment) async throws(SQLError) -> SynchronousStatus {
-        let row = try await query(Self.settings, by: deadline).first
-        let streams = try await query(Self.streams, by: deadline).map(StandbyStream.init)
+        let row = try await query(Self.settingsQuery, by: deadline).first
+        let streams = try await query(Self.walSendersQuery, by: deadline).map(StandbyStream.init)
         return SynchronousStatus(
-            names: row?["names"] ?? "", commitLevel: row?["level"] ?? "on", position: row?.lsn("position") ?? .zero,
-            streams: streams, canWaitForAny: row?["any"] != "f")
+            standbyNames: row?["names"] ?? "", commitLevel: row?["level"] ?? "on", position: row?.lsn("position") ?? .zero,
+            streams: streams, supportsQuorumCommit: row?["any"] != "f")
     }
 }
 

@@ -20,17 +20,17 @@ actor ServerInspector {
     /// How long a primary's WAL has been waiting to be flushed.
     private var flushDelay: Duration?
     /// The reason why the server rejected the most recent login, or nil if it accepted it or did not respond.
-    private(set) var refusal: LoginRefusal?
+    private(set) var loginRefusal: LoginRefusal?
     /// The time at which the server last read its configuration files, as of the most recent status.
     private(set) var lastReloadTime: WallTime?
     /// How the most recent status query failed. It is meaningful only after a status of `unresponsive`.
-    private(set) var failure = StatusFailure.noResponse
+    private(set) var statusFailure = StatusFailure.noResponse
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
     /// Sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error instead
     /// of a hang.
-    private static let lockTimeout = "SET lock_timeout = 1000"
+    private static let setLockTimeoutSQL = "SET lock_timeout = 1000"
 
     private struct StandbyTimeline {
         var timeline: Timeline
@@ -45,7 +45,7 @@ actor ServerInspector {
         self.settings = settings
         self.purpose = purpose
         self.time = time
-        login = BackgroundLogin(setup: Self.lockTimeout, time: time)
+        login = BackgroundLogin(setup: Self.setLockTimeoutSQL, time: time)
     }
 
     /// Applies new settings to future connections. The current connection is closed if its connection string has
@@ -69,20 +69,20 @@ actor ServerInspector {
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
-        refusal = nil
-        failure = .noResponse
+        loginRefusal = nil
+        statusFailure = .noResponse
         // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
             let server = try await queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
             guard let problem = await checkWALFlush(by: deadline) else { return .running(server) }
-            failure = .storageFault
+            statusFailure = .storageFault
             return .unresponsive(problem)
         } catch {
             if postmaster.hasExited { return .stopped }
-            refusal = LoginRefusal(error)
-            failure = StatusFailure(error)
+            loginRefusal = LoginRefusal(error)
+            statusFailure = StatusFailure(error)
             switch error {
             case .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:
@@ -105,7 +105,7 @@ actor ServerInspector {
         var server = snapshot.server
         lastReloadTime = snapshot.lastReloadTime
         applyDelay = snapshot.applyDelay
-        if case .primary(let flushed) = server.recovery, let inserted = snapshot.inserted {
+        if case .primary(let flushed) = server.recovery, let inserted = snapshot.insertLSN {
             flushDelay = stallDetector.record(flushed: flushed, inserted: inserted, at: time.now)
         } else {
             flushDelay = nil
@@ -125,7 +125,7 @@ actor ServerInspector {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // This write uses a local commit, because it tests storage and not replication.
-            _ = try await connection.execute("SET synchronous_commit = local; \(Self.lockTimeout)", by: deadline)
+            _ = try await connection.execute("SET synchronous_commit = local; \(Self.setLockTimeoutSQL)", by: deadline)
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')", by: deadline)
             await connection.close()

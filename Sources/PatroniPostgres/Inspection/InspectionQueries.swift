@@ -16,11 +16,11 @@ enum StatusQuery {
          CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_current_wal_insert_lsn() END AS inserted,
          pg_last_wal_replay_lsn() AS replayed, pg_last_wal_receive_lsn() AS received,
          CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END AS is_paused,
-         \(SQLRow.epoch("pg_last_xact_replay_timestamp()")) AS replayed_time,
+         \(SQLRow.epochMicroseconds("pg_last_xact_replay_timestamp()")) AS replayed_time,
          r.status AS receiver, r.written_lsn AS receiver_written, r.latest_end_lsn AS latest_end,
          CASE WHEN r.latest_end_lsn IS NULL THEN NULL ELSE r.received_tli END AS received_timeline,
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
-         \(SQLRow.epoch("pg_postmaster_start_time()")) AS started, \(SQLRow.epoch("pg_conf_load_time()")) AS reloaded,
+         \(SQLRow.epochMicroseconds("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicroseconds("pg_conf_load_time()")) AS reloaded,
          current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
          current_setting('recovery_min_apply_delay') AS apply_delay
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
@@ -32,7 +32,7 @@ enum StatusQuery {
         var receivedTimeline: Timeline?
         var checkpointTimeline: Timeline?
         /// The primary's WAL insert LSN, which includes WAL that is not yet on disk.
-        var inserted: LSN?
+        var insertLSN: LSN?
         /// The time at which this session last read the configuration files.
         var lastReloadTime: WallTime?
         /// A replica's `recovery_min_apply_delay` with its unit, or nil if replay is not delayed.
@@ -42,7 +42,7 @@ enum StatusQuery {
             func timeline(_ name: String) -> Timeline? { row.int(name).flatMap { Timeline(number: $0) } }
             receivedTimeline = timeline("received_timeline")
             checkpointTimeline = timeline("checkpoint_timeline")
-            inserted = row.lsn("inserted")
+            insertLSN = row.lsn("inserted")
             lastReloadTime = row.time("reloaded")
             guard let version = row.int("version") else { return nil }
             let recovery: RunningServer.Recovery

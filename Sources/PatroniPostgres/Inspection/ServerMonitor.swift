@@ -12,7 +12,7 @@ import SystemPackage
 /// Queries the server in every HA cycle, passes the result to the components that react to it, and collects their state.
 @PostgresActor
 final class ServerMonitor {
-    nonisolated let exits: AsyncStream<Void>
+    nonisolated let changeEvents: AsyncStream<Void>
 
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
@@ -54,7 +54,7 @@ final class ServerMonitor {
         self.rewinder = rewinder
         self.archiver = archiver
         self.upgrade = upgrade
-        exits = base.changeStream
+        changeEvents = base.changeStream
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
     }
@@ -69,12 +69,12 @@ final class ServerMonitor {
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
                 await connections.status.status(of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
-        let status = await apiReader.unreplayedWAL.adding(
+        let status = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
             to: resolveRejection(in: response, by: deadline), by: deadline)
         await recordLiveness(after: status)
         if let running = status.running {
             instance.recordVersion(of: running)
-            if running.refusal == nil {
+            if running.loginRefusal == nil {
                 restarts.refreshIfReloaded(at: await connections.status.lastReloadTime)
                 await configuration.reconcileIfDeferred(by: deadline)
             }
@@ -98,7 +98,7 @@ final class ServerMonitor {
         if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
         if mightHaveStrayProcesses, tracker.postmaster == nil {
             let directory = instance.settings.dataDirectory
-            if let stray = await OrphanedTool.find(workingOn: directory, instance.programs, by: deadline) {
+            if let stray = await OrphanedTool.find(workingOn: directory, instance.binaries, by: deadline) {
                 return .inaccessible(stray.description)
             }
             mightHaveStrayProcesses = false
@@ -115,7 +115,7 @@ final class ServerMonitor {
             configuration.recordAcceptedConnection()
             return response
         }
-        guard let refusal = await connections.status.refusal else { return response }
+        guard let refusal = await connections.status.loginRefusal else { return response }
         let fallback = FallbackStatusProbe(
             settings: connections.settings, reader: instance.controlData, postmaster: postmaster,
             version: instance.version ?? 130_000, lastStatus: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
@@ -149,7 +149,7 @@ final class ServerMonitor {
         let files = ServerFiles(instance.settings)
         // After the deadline the volume might be hung, and one more call would block one more thread.
         if time.now < deadline {
-            conditions.fullVolume = await offPool(by: deadline) { FullVolume.find(files)?.string } ?? nil
+            conditions.directoryOnFullVolume = await offPool(by: deadline) { FullVolume.find(files)?.string } ?? nil
         }
         conditions.applyDelay = await connections.status.applyDelay
         conditions.rewindObstacle = rewinder.obstacle
@@ -165,7 +165,7 @@ final class ServerMonitor {
     func checkLiveness(by deadline: Moment) async -> Liveness {
         guard let postmaster = tracker.running else { return .noSign }
         let parameters = connections.settings.localConnection(.heartbeat)
-        return await liveness.check(postmaster, by: deadline) { [connection = connections.status, time] deadline in
+        return await liveness.checkLiveness(postmaster, by: deadline) { [connection = connections.status, time] deadline in
             // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
             async let existing = try? connection.query(StatusQuery.statement, by: deadline)
             let new = try? await SQLConnection.queryOnce(parameters, StatusQuery.statement.sql, by: deadline, time: time)
@@ -175,12 +175,12 @@ final class ServerMonitor {
 
     private func recordLiveness(after status: ServerStatus) async {
         guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }
-        await liveness.record(await connections.status.failure, of: postmaster)
+        await liveness.record(await connections.status.statusFailure, of: postmaster)
     }
 
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard tracker.isRunning,
-            var report = await WriteProbe(settings: connections.settings, time: time).report(kind, by: deadline)
+            var report = await WriteProbe(settings: connections.settings, time: time).run(kind, by: deadline)
         else { return nil }
         if report.outcome == .written { report.dataSize = await dataSize.currentSize(connections.settings) }
         return report

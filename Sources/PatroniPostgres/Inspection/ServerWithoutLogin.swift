@@ -46,10 +46,10 @@ struct FallbackStatusProbe: Sendable {
             server.recovery = .standby(
                 StandbyProgress(
                     received: position, replayed: min(replayed, position),
-                    replicationState: processes.contains(where: \.isReceiver) ? "streaming" : nil,
+                    replicationState: processes.contains(where: \.isWALReceiver) ? "streaming" : nil,
                     upstream: known?.standby?.upstream))
         }
-        server.refusal = refusal
+        server.loginRefusal = refusal
         return server
     }
 

@@ -20,9 +20,9 @@ actor UnreplayedWAL {
 
     /// Adds the end of `pg_wal` to the status of a replica whose received LSN is unknown. During the scan, the replica
     /// is reported as starting, so that it does not enter an election with too low an LSN.
-    nonisolated func adding(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
+    nonisolated func addingEndOfLocalWAL(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
-            progress.received == nil || server.refusal != nil && !progress.isStreaming
+            progress.received == nil || server.loginRefusal != nil && !progress.isStreaming
         else { return status }
         let pending = await end(from: progress.position, on: timeline, postmasterStart: server.postmasterStart)
         guard let end = await pending.value(by: deadline, time: time) else { return .starting }

@@ -36,7 +36,7 @@ package struct WALDirectory: WALSource, Sendable {
     package func start(of segment: UInt64) -> LSN { LSN(segment * segmentSize) }
 
     /// Returns the name of the segment's file, or nil if it does not exist.
-    package func file(of segment: UInt64) -> String? {
+    package func fileName(of segment: UInt64) -> String? {
         let piece = WALRange(start: start(of: segment), count: 0)
         return timelines.lazy.map { piece.fileName($0, segment: segmentSize) }.first {
             FileReading.exists(path.appending($0))
@@ -76,7 +76,7 @@ package struct WALDirectory: WALSource, Sendable {
     }
 
     package func bytes(from position: LSN, count: Int) -> [UInt8] {
-        guard let file = file(of: segment(of: position)) else { return [] }
+        guard let file = fileName(of: segment(of: position)) else { return [] }
         let offset = Int(position.rawValue % segmentSize)
         return
             (try? FileReading.part(

@@ -17,24 +17,24 @@ struct ActivitySample: Sendable {
         var cpuTime: Duration
     }
 
-    var at: Moment
+    var sampledAt: Moment
     var processes: [Int32: Process]
-    var segments: [String: FileStamp]
+    var walSegments: [String: FileStamp]
 }
 
 extension ActivitySample {
     /// Takes a sample. This call blocks if the WAL volume hangs.
-    init(postmaster: Int32, walDirectory: FilePath, at: Moment) {
-        self.init(at: at, processes: [:], segments: [:])
+    init(postmaster: Int32, walDirectory: FilePath, sampledAt: Moment) {
+        self.init(sampledAt: sampledAt, processes: [:], walSegments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
         for name in (try? FileReading.names(in: walDirectory)) ?? [] where OfflineWALArchiver.isSegment(name) {
-            segments[name] = FileStamp(walDirectory.appending(name))
+            walSegments[name] = FileStamp(walDirectory.appending(name))
         }
     }
 
     /// Returns the strongest evidence of activity between `earlier` and this sample.
     func signOfLife(since earlier: ActivitySample, failure: StatusFailure) -> SignOfLife? {
-        if segments.contains(where: { name, stamp in earlier.segments[name].map { $0 != stamp } ?? false }) {
+        if walSegments.contains(where: { name, stamp in earlier.walSegments[name].map { $0 != stamp } ?? false }) {
             return .walWritten
         }
         let pairs = processes.compactMap { pid, new -> (old: Process, new: Process)? in
@@ -48,7 +48,7 @@ extension ActivitySample {
         let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.wakeUps == $0.old.wakeUps }
         if failure == .storageFault || isBlockedOnStorage { return nil }
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .lockWait }
-        if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: at - earlier.at) }) {
+        if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
             return .sessionsWorking
         }
         return pairs.contains(where: \.new.isAuthenticating) ? .slowLogin : nil

@@ -44,7 +44,7 @@ actor LivenessMonitor {
 
     /// Returns the most recent evidence of activity. Unless that is still current, this first runs `query` and takes a
     /// new sample.
-    func check(
+    func checkLiveness(
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
     ) async -> Liveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
@@ -67,7 +67,7 @@ actor LivenessMonitor {
         Task { [time] in
             let sample = await offPool {
                 ActivitySample(
-                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory.appending("pg_wal"), at: time.now
+                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory.appending("pg_wal"), sampledAt: time.now
                 )
             }
             add(sample)
@@ -78,11 +78,11 @@ actor LivenessMonitor {
     }
 
     private func add(_ sample: ActivitySample) {
-        guard let current = outage, sample.at >= current.began else { return }
+        guard let current = outage, sample.sampledAt >= current.began else { return }
         outage?.sample = sample
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
-            sign != .slowLogin || sample.at - current.began < Self.slowLoginLimit
+            sign != .slowLogin || sample.sampledAt - current.began < Self.slowLoginLimit
         else { return }
-        outage?.liveness = .seen(sign, at: sample.at)
+        outage?.liveness = .seen(sign, at: sample.sampledAt)
     }
 }

@@ -70,7 +70,7 @@ final class ConfigurationManager {
             for message in difference.messages { log.info("\(message)") }
             restarts.replace(with: difference.pendingRestart)
             guard difference.needsReload || force else { return }
-            await writer.writeAndReload(desired.filter { !difference.unknown.contains($0) }, server)
+            await writer.writeAndReload(desired.filter { !difference.unrecognizedNames.contains($0) }, server)
             log.info("PostgreSQL configuration items changed, reloading configuration.")
             restarts.refreshAfterReload(server, postmaster)
         } catch {

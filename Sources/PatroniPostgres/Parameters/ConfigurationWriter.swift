@@ -187,7 +187,7 @@ package final class ConfigurationWriter {
     /// runs the `postgres` binary.
     private func parameterNames() async -> Set<String> {
         if let cachedParameterNames { return cachedParameterNames }
-        let names = await ConfiguredValues.supportedSettings(instance.programs, by: time.now + .seconds(10))
+        let names = await ConfiguredValues.supportedSettings(instance.binaries, by: time.now + .seconds(10))
         cachedParameterNames = names
         return names
     }

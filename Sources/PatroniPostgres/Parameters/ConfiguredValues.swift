@@ -17,18 +17,18 @@ enum ArchiveMethod: Sendable, Hashable {
 
 package struct ConfiguredValues: Sendable {
     let files: ServerFiles
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
 
     /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
-        let result = try? await programs.run(
-            .postgres, ["-D", files.data.string, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
+        let result = try? await binaries.run(
+            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
         guard let result, result.isSuccess else { return nil }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
     }
 
     /// Returns the archive method. The query can be slow on a busy host.
-    func archive(by deadline: Moment) async -> ArchiveMethod {
+    func archiveMethod(by deadline: Moment) async -> ArchiveMethod {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }
         guard let command = await value("archive_command", by: deadline) else { return .unknown }
@@ -37,13 +37,13 @@ package struct ConfiguredValues: Sendable {
 
     /// Returns the archive command if archiving is on.
     func archiveCommand(by deadline: Moment) async -> String? {
-        if case .command(let command) = await archive(by: deadline) { command } else { nil }
+        if case .command(let command) = await archiveMethod(by: deadline) { command } else { nil }
     }
 
     /// Returns the lower-case names of all settings that this PostgreSQL supports, or an empty set on failure.
     /// ``ServerConfiguration`` needs them because the built-in rules might not cover a newer or custom build.
-    package static func supportedSettings(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
-        let result = try? await programs.run(
+    package static func supportedSettings(_ binaries: PostgresBinaries, by deadline: Moment) async -> Set<String> {
+        let result = try? await binaries.run(
             .postgres, ["--describe-config"], output: .captured(limit: 1 << 20), by: deadline)
         guard let result, result.isSuccess else { return [] }
         let names = result.output.split(separator: "\n").compactMap { $0.split(separator: "\t").first?.lowercased() }

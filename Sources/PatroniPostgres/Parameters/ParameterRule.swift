@@ -16,34 +16,34 @@ struct ParameterRule: Sendable, Equatable {
 
     let name: String
     let kind: Kind
-    let from: Int
-    let until: Int
+    let firstVersion: Int
+    let removedInVersion: Int
 
-    func applies(to version: Int) -> Bool { version >= from && version < until }
+    func applies(to version: Int) -> Bool { version >= firstVersion && version < removedInVersion }
 }
 
 extension ParameterRule {
     static func bool(_ name: String, from: Int = 0, until: Int = .max) -> ParameterRule {
-        ParameterRule(name: name, kind: .bool, from: from, until: until)
+        ParameterRule(name: name, kind: .bool, firstVersion: from, removedInVersion: until)
     }
     static func integer(
         _ name: String, _ low: Int64, _ high: Int64, unit: String? = nil, from: Int = 0, until: Int = .max
     ) -> ParameterRule {
-        ParameterRule(name: name, kind: .integer(low, high, unit: unit), from: from, until: until)
+        ParameterRule(name: name, kind: .integer(low, high, unit: unit), firstVersion: from, removedInVersion: until)
     }
     static func real(
         _ name: String, _ low: Double, _ high: Double, unit: String? = nil, from: Int = 0, until: Int = .max
     ) -> ParameterRule {
-        ParameterRule(name: name, kind: .real(low, high, unit: unit), from: from, until: until)
+        ParameterRule(name: name, kind: .real(low, high, unit: unit), firstVersion: from, removedInVersion: until)
     }
     static func enumeration(_ name: String, _ words: [String], from: Int = 0, until: Int = .max) -> ParameterRule {
-        ParameterRule(name: name, kind: .enumeration(words), from: from, until: until)
+        ParameterRule(name: name, kind: .enumeration(words), firstVersion: from, removedInVersion: until)
     }
     static func boolOrWord(_ name: String, _ words: [String], from: Int = 0, until: Int = .max) -> ParameterRule {
-        ParameterRule(name: name, kind: .boolOrWord(words), from: from, until: until)
+        ParameterRule(name: name, kind: .boolOrWord(words), firstVersion: from, removedInVersion: until)
     }
     static func text(_ name: String, from: Int = 0, until: Int = .max) -> ParameterRule {
-        ParameterRule(name: name, kind: .text, from: from, until: until)
+        ParameterRule(name: name, kind: .text, firstVersion: from, removedInVersion: until)
     }
 }
 

@@ -13,7 +13,7 @@ enum ParameterRules {
         Dictionary(grouping: rules) { $0.name.lowercased() }
     }
 
-    static func isRecovery(_ name: String) -> Bool {
+    static func isRecoverySetting(_ name: String) -> Bool {
         let name = name.lowercased()
         return recovery[name] != nil || retiredRecovery.contains(name)
     }

@@ -50,7 +50,7 @@ struct ParameterDifference: Sendable, Hashable {
     var needsReload = false
     var pendingRestart = PendingRestart()
     /// The settings that the server does not recognize. They must not be written (CFG-267).
-    var unknown: [String] = []
+    var unrecognizedNames: [String] = []
     /// Messages for the agent's log.
     var messages: [String] = []
 
@@ -64,7 +64,7 @@ struct ParameterDifference: Sendable, Hashable {
     /// Excludes recovery settings, which are compared separately, and `hot_standby`, which only the agent sets
     /// (CFG-279).
     private static func isCompared(_ name: String) -> Bool {
-        !ParameterRules.isRecovery(name) && name.lowercased() != "hot_standby"
+        !ParameterRules.isRecoverySetting(name) && name.lowercased() != "hot_standby"
     }
 
     /// Compares the desired and the previously written parameters with those of the running server.
@@ -76,7 +76,7 @@ struct ParameterDifference: Sendable, Hashable {
             } else if name.contains(".") {
                 if previous[name] != value { recordChange(name, from: previous[name], to: value) }
             } else {
-                unknown.append(name)
+                unrecognizedNames.append(name)
                 messages.append("Removing invalid parameter `\(name)` from postgresql.parameters")
             }
         }

@@ -49,7 +49,7 @@ final class PendingRestartTracker {
         Task {
             await time.sleep(until: time.now + .seconds(1))
             let deadline = time.now + .seconds(10)
-            let values = ConfiguredValues(files: server.files, programs: instance.programs)
+            let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
             do throws(SQLError) {
                 let found = try await RunningSettings.pendingRestart(
                     values, try await connections.maintenanceConnection(by: deadline), by: deadline)
@@ -84,7 +84,7 @@ final class PendingRestartTracker {
             let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
             guard sessionLoadTime != maintenanceLoadTime, let server = try? await instance.server() else { return }
             var found = try await RunningSettings.pendingRestart(
-                ConfiguredValues(files: server.files, programs: instance.programs), connection, by: deadline)
+                ConfiguredValues(files: server.files, binaries: instance.binaries), connection, by: deadline)
             guard isCurrent(reloadCount: count, postmaster) else { return }
             (statusLoadTime, maintenanceLoadTime) = (loadTime, sessionLoadTime)
             // The server cannot report a parameter that the agent raised above its configured value, because the files contain

@@ -9,7 +9,7 @@ enum RunningSettings {
     static func read(
         _ names: [String], _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> [RunningParameter] {
-        let rows = try await connection.queryConfigured(
+        let rows = try await connection.queryWithConfiguredSettings(
             """
             SELECT name, setting, unit, vartype, context, sourcefile FROM pg_catalog.pg_settings
             WHERE pg_catalog.lower(name) = ANY($1::text[])
@@ -38,7 +38,7 @@ enum RunningSettings {
         }
         return RunningRecovery(
             parameters: parameters, receiver: receiver,
-            hasStandbySignal: await configuration.hasStandbySignal(), passfile: passfile)
+            hasStandbySignal: await configuration.hasStandbySignal(), passfileContents: passfile)
     }
 
     /// Returns the settings that a server which was found running took from its configuration files and command line
@@ -46,14 +46,14 @@ enum RunningSettings {
     static func current(
         _ server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Parameters {
-        let rows = try await connection.queryConfigured(
+        let rows = try await connection.queryWithConfiguredSettings(
             """
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
             """, [server.files.configuration.string, arrayLiteral(ServerParameters.commandLineNames)], by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
-            .filter { !ParameterRules.isRecovery($0) }
+            .filter { !ParameterRules.isRecoverySetting($0) }
     }
 
     /// Returns the settings that the server reports as pending a restart. Call this about a second after a reload,
@@ -68,7 +68,7 @@ enum RunningSettings {
             """, by: deadline)
         var pending = PendingRestart()
         for row in rows {
-            guard let name = row[0], !ParameterRules.isRecovery(name), name != "hot_standby" else { continue }
+            guard let name = row[0], !ParameterRules.isRecoverySetting(name), name != "hot_standby" else { continue }
             let new = await values.value(name, by: deadline)
             let change = ParameterChange(
                 oldValue: row[1] ?? "",

@@ -40,7 +40,7 @@ package struct PostmasterLaunch: Sendable {
     package var environment = EnvironmentVariables.current
     /// Whether the postmaster is reparented to PID 1, as with Patroni and pg_ctl. Sidecar containers rely on this to
     /// find it. The exit status is then unavailable.
-    var isOrphan = false
+    var reparentsToInit = false
 
     var arguments: [String] {
         ["-D", dataDirectory.string, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
@@ -72,28 +72,28 @@ package struct Postmaster: Sendable {
     /// output and error until its logging collector starts (HA-312). If `asPrimary` is true, this throws if the lease
     /// has expired.
     package static func start(
-        _ launch: PostmasterLaunch, asPrimary: Bool = false, programs: PostgresPrograms,
+        _ launch: PostmasterLaunch, asPrimary: Bool = false, binaries: PostgresBinaries,
         time: any TimeSource = SystemTime()
     ) async throws(PostmasterError) -> Postmaster {
-        let words = programs.prefix + [programs.path(.postgres)] + launch.arguments
+        let words = binaries.commandPrefix + [binaries.path(.postgres)] + launch.arguments
         let permission = JobToken.current
         let process = try await offPool { () throws(PostmasterError) -> ProcessHandle in
             guard let executable = SystemInfo.findExecutable(words[0]) else {
                 throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
             }
-            let (directory, name) = (launch.dataDirectory, programs.serverName)
+            let (directory, name) = (launch.dataDirectory, binaries.serverBinaryName)
             switch PostmasterFile.read(directory)?.owner(in: directory, programName: name) {
             case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
             case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
             case .noProcess, .unrelated, nil: break
             }
             let environment = launch.cleanEnvironment.merging(stalePIDEnvironment(in: directory, programName: name)) { $1 }
-            if let refusal = permission.refusal(at: time.now, asPrimary: asPrimary) {
+            if let refusal = permission.reasonToAbort(at: time.now, asPrimary: asPrimary) {
                 throw PostmasterError("PostgreSQL was not started: \(refusal)")
             }
             do throws(SpawnError) {
                 let arguments = Array(words.dropFirst())
-                return launch.isOrphan
+                return launch.reparentsToInit
                     ? try DetachedProcess.startOrphan(executable, arguments, environment: environment)
                     : try DetachedProcess.start(executable, arguments, environment: environment)
             } catch { throw PostmasterError(error.description) }
@@ -129,7 +129,7 @@ package struct Postmaster: Sendable {
             case .ready, .standby: return .ready
             case .starting, .stopping, nil: break
             }
-            let isRevoked = JobToken.current.refusal(at: time.now, asPrimary: asPrimary) != nil
+            let isRevoked = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) != nil
             if time.now >= deadline || Task.isCancelled || isRevoked { return .stillStarting }
             // The wait ends early if the process exits.
             _ = await process.waitForExit(by: min(deadline, time.now + .milliseconds(15)), time: time)

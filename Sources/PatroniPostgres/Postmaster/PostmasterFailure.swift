@@ -11,14 +11,14 @@ import SystemPackage
 /// no server. Later errors are read from the logging collector's file.
 struct PostmasterFailure: Sendable {
     let launch: PostmasterLaunch
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     /// The major version.
     let version: Int
     /// The result of ``logListStamp(in:)`` before the start, or nil if the server is known to have started its logging
     /// collector.
     let previousLogList: FileStamp?
     /// The postmaster's output if there is no logging collector. It is readable only if it is a regular file.
-    var sharedOutput: FilePath = "/proc/self/fd/2"
+    var standardErrorPath: FilePath = "/proc/self/fd/2"
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
     static func logListStamp(in dataDirectory: FilePath) async -> FileStamp? {
@@ -34,7 +34,7 @@ struct PostmasterFailure: Sendable {
         let ending = status.map { " (\(ProgramResult.Termination(waitStatus: $0)))" } ?? ""
         let file: LogFile? = await offPool(by: deadline) { () -> LogFile? in collectorLogFile() } ?? nil
         guard let file else {
-            if let reason = await LogFile(path: sharedOutput).errorMessage(by: deadline) { return reason }
+            if let reason = await LogFile(path: standardErrorPath).errorMessage(by: deadline) { return reason }
             return
                 "PostgreSQL ended while starting\(ending); it wrote the reason to this agent's output: see the journal of "
                 + "its service, or its container's log"
@@ -54,10 +54,10 @@ struct PostmasterFailure: Sendable {
         // libraries.
         let setting = version < 15 ? "data_directory" : "shared_memory_size"
         let environment = await offPool {
-            Postmaster.stalePIDEnvironment(in: launch.dataDirectory, programName: programs.serverName)
+            Postmaster.stalePIDEnvironment(in: launch.dataDirectory, programName: binaries.serverBinaryName)
         }
         let plain = ["--log_destination=stderr", "--log_line_prefix=", "--lc_messages=C"]
-        let result = try? await programs.run(
+        let result = try? await binaries.run(
             .postgres, ["-C", setting] + launch.arguments + plain, environment: environment, english: true, by: deadline
         )
         guard let result, !result.isSuccess else { return nil }

@@ -18,12 +18,12 @@ package enum PostmasterSearch: Sendable {
 extension Postmaster {
     /// Searches for the postmaster of the data directory, even if this agent did not start it (HA-017, HA-323).
     package static func find(
-        dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> PostmasterSearch {
         let timeoutMessage = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
         // Without this check, a fast result could win the race against an expired deadline.
         guard time.now < deadline else { return .inconclusive(timeoutMessage) }
-        let name = programs.serverName
+        let name = binaries.serverBinaryName
         // Half of the time is reserved for searching the process table, which works even if the disk has failed.
         let fileDeadline = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
@@ -108,7 +108,7 @@ extension PostmasterFile {
         // A process that started before the file was written is the postmaster that wrote it. If the clock has been
         // changed since then, the process is identified by its executable or its children.
         let isPostmaster =
-            startDelay(of: entry).map { $0 <= Self.tolerance } == true || PidOwner.hasServerExecutable(pid, programName)
+            startDelay(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true || PidOwner.hasServerExecutable(pid, programName)
             || hasServerChildren
         return isPostmaster ? .postmaster(pid) : .unrelated(isElsewhere: false)
     }
@@ -116,7 +116,7 @@ extension PostmasterFile {
     /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
     /// and to binaries with file capabilities even for their own user.
     private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
-        if let lead = startDelay(of: entry), abs(lead) <= Self.tolerance { return .postmaster(pid) }
+        if let lead = startDelay(of: entry), abs(lead) <= Self.startTimeToleranceSeconds { return .postmaster(pid) }
         guard hasServerChildren else { return .unrelated(isElsewhere: false) }
         switch PidOwner.directoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)
@@ -136,5 +136,5 @@ extension PostmasterFile {
         return started.secondsSince1970 - startTime
     }
 
-    private static let tolerance: Int64 = 3
+    private static let startTimeToleranceSeconds: Int64 = 3
 }

@@ -59,7 +59,7 @@ extension Postmaster {
         let (path, permission, process) = (promoteFile, JobToken.current, process)
         let result = await offPool { () -> Result<Void, PostmasterError> in
             func refusal() -> PostmasterError? {
-                permission.refusal(at: time.now, asPrimary: true).map {
+                permission.reasonToAbort(at: time.now, asPrimary: true).map {
                     PostmasterError("PostgreSQL was not told to promote: \($0)")
                 }
             }

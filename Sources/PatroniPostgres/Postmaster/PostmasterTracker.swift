@@ -44,7 +44,7 @@ package final class PostmasterTracker {
     func discover(by deadline: Moment) async -> Postmaster? {
         if isDiscoverySuspended || isRunning { return nil }
         let search = await Postmaster.find(
-            dataDirectory: instance.settings.dataDirectory, programs: instance.programs, by: deadline, time: time)
+            dataDirectory: instance.settings.dataDirectory, binaries: instance.binaries, by: deadline, time: time)
         // A start or a concurrent search might have recorded a postmaster during the search.
         if isDiscoverySuspended || isRunning { return nil }
         switch search {
@@ -74,7 +74,7 @@ package final class PostmasterTracker {
         defer { isDiscoverySuspended = false }
         let started: Postmaster
         do throws(PostmasterError) {
-            started = try await Postmaster.start(launch, asPrimary: asPrimary, programs: instance.programs, time: time)
+            started = try await Postmaster.start(launch, asPrimary: asPrimary, binaries: instance.binaries, time: time)
         } catch { throw JobFailure(error.description) }
         (postmaster, postmasterLookupError) = (started, nil)
         watchForExit(of: started)
@@ -95,7 +95,7 @@ package final class PostmasterTracker {
     /// Terminates processes that a previous postmaster left behind. Returns whether all of them have exited.
     func terminateOrphans() async -> Bool {
         await Postmaster.terminateOrphans(
-            dataDirectory: instance.settings.dataDirectory, programs: instance.programs, by: time.now + .seconds(10),
+            dataDirectory: instance.settings.dataDirectory, binaries: instance.binaries, by: time.now + .seconds(10),
             time: time)
     }
 

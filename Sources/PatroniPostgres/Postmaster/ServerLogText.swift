@@ -100,6 +100,6 @@ struct ServerLogText: Sendable, Hashable {
         var lines = reasons.prefix(3).reversed().map(\.line)
         if !isSummary || lines.isEmpty { lines.append(messages[last].line) }
         let text = lines.joined(separator: "; ").split(whereSeparator: \.isNewline).joined(separator: " ")
-        return Redaction.text(text)
+        return Redaction.redactText(text)
     }
 }

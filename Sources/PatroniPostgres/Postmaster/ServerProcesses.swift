@@ -15,10 +15,10 @@ struct ServerProcess: Sendable, Hashable {
     /// Whether the process is suspended by SIGSTOP.
     var isSuspended = false
 
-    var isReceiver: Bool { title.contains("walreceiver") }
+    var isWALReceiver: Bool { title.contains("walreceiver") }
 
     /// Whether the process is a WAL sender.
-    var isSender: Bool { title.contains("walsender ") }
+    var isWALSender: Bool { title.contains("walsender ") }
 
     /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
     /// 0/3000148`.
@@ -66,17 +66,17 @@ extension Postmaster {
         let pid = pid
         let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isSuspended == true }
         // The postmaster eventually kills a suspended session, but a suspended background process blocks the shutdown.
-        let server = children.filter { !$0.isClientBackend && !$0.isSender }
+        let server = children.filter { !$0.isClientBackend && !$0.isWALSender }
         return StopSupervision.ProcessSnapshot(
-            control: control, clients: children.count(where: \.isClientBackend),
-            senders: children.filter(\.isSender).map { .init(pid: $0.pid, position: $0.sentLSN) },
+            control: control, clientCount: children.count(where: \.isClientBackend),
+            walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, position: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
-            archiving: server.lazy.compactMap(\.archivedFile).first)
+            archivingFile: server.lazy.compactMap(\.archivedFile).first)
     }
 
     /// Sends SIGTERM to the WAL receivers and returns how many were still running.
     func terminateReceivers() async -> Int {
-        let receivers = await children().filter(\.isReceiver).map(\.pid)
+        let receivers = await children().filter(\.isWALReceiver).map(\.pid)
         await offPool { for pid in receivers { _ = try? ProcessHandle(pid: pid)?.send(SIGTERM) } }
         return receivers.count
     }
@@ -100,9 +100,9 @@ extension Postmaster {
     /// Terminates the orphans of a killed postmaster, which prevent a new start while they are attached to the shared
     /// memory. Returns true if none remain. Nothing is terminated while a postmaster is running.
     static func terminateOrphans(
-        dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
-        let name = programs.serverName
+        let name = binaries.serverBinaryName
         // SIGQUIT is tried first, because it lets a process clean up.
         for (signal, timeout) in [(SIGQUIT, Duration.milliseconds(300)), (SIGKILL, .seconds(60))] {
             let orphans = await offPool { () -> [ProcessHandle]? in findOrphans(dataDirectory, name) }

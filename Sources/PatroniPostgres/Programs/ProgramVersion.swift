@@ -3,7 +3,7 @@
 import PatroniPlatform
 import PatroniSupport
 
-extension PostgresPrograms {
+extension PostgresBinaries {
     /// Returns the major version from `postgres --version`, or nil if the binary cannot be run.
     package func majorVersion(by deadline: Moment) async -> Int? {
         guard let result = try? await run(.postgres, ["--version"], english: true, by: deadline),

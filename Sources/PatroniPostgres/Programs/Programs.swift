@@ -17,14 +17,14 @@ package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
 }
 
 /// Locates and runs PostgreSQL binaries and other executables.
-package struct PostgresPrograms: Sendable, Hashable {
+package struct PostgresBinaries: Sendable, Hashable {
     /// The directory of the binaries, or an empty string to search PATH.
     package var binDirectory: FilePath
     /// Custom binary names from `bin_name`, such as `pg_ctl15` for `pg_ctl`.
     package var programNames: [String: String]
     /// Arguments that precede every command, such as `setpriv …`. Tests need them because they run as root, which
     /// PostgreSQL does not allow.
-    package var prefix: [String] = []
+    package var commandPrefix: [String] = []
     /// The output mode for runs that do not specify one.
     var defaultOutput: ProgramOutput = .captured
 
@@ -40,7 +40,7 @@ package struct PostgresPrograms: Sendable, Hashable {
     }
 
     /// The file name of the server binary, as it appears in the process table.
-    var serverName: String { FilePath(path(.postgres)).fileName }
+    var serverBinaryName: String { FilePath(path(.postgres)).fileName }
 
     /// Runs a PostgreSQL binary. Set `english` to use the `C` locale if the output is parsed (HA-322).
     package func run(
@@ -61,7 +61,7 @@ package struct PostgresPrograms: Sendable, Hashable {
         _ executable: String, _ arguments: [String], environment: [String: String] = [:], input: String? = nil,
         output: ProgramOutput? = nil, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
-        let words = prefix + [executable] + arguments
+        let words = commandPrefix + [executable] + arguments
         let run = ProgramRun(words, environment: environment, input: input, output: output ?? defaultOutput)
         return try await run.result(by: deadline)
     }

@@ -18,9 +18,9 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
 
     /// Returns such a tool, or nil if there is none. Call this only before this agent has started one itself.
     static func find(
-        workingOn dataDirectory: FilePath, _ programs: PostgresPrograms, by deadline: Moment
+        workingOn dataDirectory: FilePath, _ binaries: PostgresBinaries, by deadline: Moment
     ) async -> OrphanedTool? {
-        let names = Set([.baseBackup, .rewind, .initdb].map { FilePath(programs.path($0)).fileName })
+        let names = Set([.baseBackup, .rewind, .initdb].map { FilePath(binaries.path($0)).fileName })
         return await offPool(by: deadline) { () -> OrphanedTool? in
             for process in ProcessTable.all() where process.pid != SystemInfo.processID {
                 let words = ProcessTable.commandLine(of: process.pid)

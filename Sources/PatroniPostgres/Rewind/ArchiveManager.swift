@@ -40,7 +40,7 @@ final class ArchiveManager {
         guard let version = instance.version else { return }
         let archiver = TimelineHistoryArchiver.Archiver(postmaster, connections.settings.localConnection(.patroni), time: time)
         let archiving = TimelineHistoryArchiver(
-            instance.server(version: version), instance.programs, archiver, logger: log, time: time)
+            instance.server(version: version), instance.binaries, archiver, logger: log, time: time)
         // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
         historyRun = (postmaster.pid, timeline, Task.detached { await archiving.run(timeline) })
     }
@@ -55,7 +55,7 @@ final class ArchiveManager {
             return row[0] == "t"
         }
         guard let server = try? await instance.server() else { return false }
-        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
         return await values.archiveCommand(by: deadline) != nil
     }
 
@@ -64,11 +64,11 @@ final class ArchiveManager {
         guard let report = try? await instance.controlData.report(by: time.now + .seconds(5)),
             let segment = report.first(where: { $0.label == "Latest checkpoint's REDO WAL file" })?.value
         else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
-        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
         guard let command = await values.archiveCommand(by: deadline) else {
             throw JobFailure("there is no archive_command any more")
         }
-        let archiving = OfflineWALArchiver(files: server.files, programs: instance.programs, logger: log)
+        let archiving = OfflineWALArchiver(files: server.files, binaries: instance.binaries, logger: log)
         if let problem = await archiving.archive(segment, command, by: deadline) { throw JobFailure(problem) }
     }
 }

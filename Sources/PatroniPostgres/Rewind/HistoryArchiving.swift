@@ -47,18 +47,18 @@ struct TimelineHistoryArchiver: Sendable {
     }
 
     private let files: ServerFiles
-    private let programs: PostgresPrograms
+    private let binaries: PostgresBinaries
     private let restoreCommand: String?
     private let archiver: Archiver
     private let logger: Logger
     private let time: any TimeSource
 
     init(
-        _ server: LocalServer, _ programs: PostgresPrograms, _ archiver: Archiver, logger: Logger,
+        _ server: LocalServer, _ binaries: PostgresBinaries, _ archiver: Archiver, logger: Logger,
         time: any TimeSource = SystemTime()
     ) {
         files = server.files
-        self.programs = programs
+        self.binaries = binaries
         let command = ServerParameters.recoveryConfiguration(server)["restore_command"]
         restoreCommand = command?.isEmpty == false ? command : nil
         self.archiver = archiver
@@ -88,8 +88,8 @@ struct TimelineHistoryArchiver: Sendable {
     private func archiveMissingFiles(_ own: Timeline, isLast: Bool) async -> Bool {
         let files = files
         let older = await offPool { () -> [(timeline: Timeline, isLeftOut: Bool, mark: HistoryArchiveStatus?)] in
-            HistoryFile.timelines(in: files.wal).filter { $0 < own }.sorted(by: >).compactMap { timeline in
-                guard let found = HistoryFile.read(timeline, in: files.wal) else { return nil }
+            HistoryFile.timelines(in: files.walDirectory).filter { $0 < own }.sorted(by: >).compactMap { timeline in
+                guard let found = HistoryFile.read(timeline, in: files.walDirectory) else { return nil }
                 let mark = HistoryArchiveStatus.read(timeline, in: files.archiveStatus)
                 return (timeline, SkippedTimelines.isPlaceholder(found.history), mark)
             }
@@ -116,7 +116,7 @@ struct TimelineHistoryArchiver: Sendable {
                 logger.warning(
                     """
                     the archive takes no \(fileName(timeline)). If it has none, a restore to the latest timeline ends before \
-                    timeline \(timeline): copy the file there from \(files.wal)
+                    timeline \(timeline): copy the file there from \(files.walDirectory)
                     """)
                 if !isLast { return false }
             case .stopped: return true
@@ -184,10 +184,10 @@ struct TimelineHistoryArchiver: Sendable {
     /// and for many other reasons.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
-        let copy = files.wal.appending("patroni.history")
+        let copy = files.walDirectory.appending("patroni.history")
         let line = ArchiveCommand.expand(restoreCommand, path: "pg_wal/patroni.history", file: fileName(timeline))
-        let result = try? await programs.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.data.string, line],
+        let result = try? await binaries.run(
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.dataDirectory.string, line],
             by: time.now + Self.restoreTimeout)
         let isThere = await offPool { () -> Bool in
             defer { try? FileTree.remove(copy) }

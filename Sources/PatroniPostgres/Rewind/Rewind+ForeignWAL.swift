@@ -12,17 +12,17 @@ extension Rewind {
     /// would follow the newest timeline in `pg_wal` regardless of its control data. pg_rewind takes no action in this
     /// case, because that WAL was never replayed.
     func removeForeignWAL(
-        after local: LocalPosition, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
+        after local: LocalWALEnd, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
         by deadline: Moment
     ) async {
-        let wal = server.files.wal
+        let wal = server.files.walDirectory
         let found = await offPool { HistoryFile.newest(in: wal) }
         guard let (newest, own) = found, newest > local.timeline else { return }
         let pieces = DivergenceCheck.unreplayedRanges(
             after: local, newest: newest, own, leaderTimeline: leaderTimeline, history: history)
         for piece in pieces ?? [] {
-            let answer = await compareWAL(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
-            guard case .different = answer else { continue }
+            let response = await compareWAL(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
+            guard case .different = response else { continue }
             return await remove(after: local.timeline, wal)
         }
         if pieces == nil { await remove(after: local.timeline, wal) }

@@ -34,13 +34,13 @@ package enum ForkSearchResult: Sendable, Hashable {
 
 extension Rewind {
     /// Finds the point at which this server diverged from the leader. The server must be stopped.
-    package func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkSearchResult {
+    package func findFork(from leader: ServerAddress, by deadline: Moment) async -> ForkSearchResult {
         let control: ControlData
-        do throws(ControlDataError) { control = try await reader.read(by: deadline) } catch {
+        do throws(ControlDataError) { control = try await controlDataReader.read(by: deadline) } catch {
             return .unknown("\(error)")
         }
         guard let own = control.newestTimeline else { return .unknown("the control data name no timeline") }
-        let ownHistory = await offPool { [wal = server.files.wal] in HistoryFile.read(own, in: wal)?.history }
+        let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         let identity: SystemIdentity
         var history: TimelineHistory?
         do throws(SQLError) {
@@ -67,7 +67,7 @@ extension Rewind {
             )
         }
         // The fork point does not depend on how much WAL either server has, so both ends are unbounded.
-        let unbounded = LocalPosition.standby(own, replayed: LSN(.max))
+        let unbounded = LocalWALEnd.standby(own, replayed: LSN(.max))
         guard
             let common = DivergenceCheck.lastCommonRange(
                 unbounded, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,

@@ -11,26 +11,26 @@ import SystemPackage
 
 package struct Rewind: Sendable {
     let server: LocalServer
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     let logger: Logger
     var time: any TimeSource = SystemTime()
 
-    package init(server: LocalServer, programs: PostgresPrograms, logger: Logger, time: any TimeSource = SystemTime()) {
+    package init(server: LocalServer, binaries: PostgresBinaries, logger: Logger, time: any TimeSource = SystemTime()) {
         self.server = server
-        self.programs = programs
+        self.binaries = binaries
         self.logger = logger
         self.time = time
     }
 
-    private var values: ConfiguredValues { ConfiguredValues(files: server.files, programs: programs) }
+    private var values: ConfiguredValues { ConfiguredValues(files: server.files, binaries: binaries) }
     private var archiving: OfflineWALArchiver {
-        OfflineWALArchiver(files: server.files, programs: programs, logger: logger, time: time)
+        OfflineWALArchiver(files: server.files, binaries: binaries, logger: logger, time: time)
     }
-    var reader: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
+    var controlDataReader: ControlDataReader { ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: binaries) }
 
     /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
     private func archivePendingWAL(by deadline: Moment) async {
-        await archiving.archivePending(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
+        await archiving.archivePending(await values.archiveMethod(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
     // MARK: Divergence detection
@@ -38,7 +38,7 @@ package struct Rewind: Sendable {
     /// Compares the local history with the leader's (HA-236, HA-237). The verdict is never `same` unless the leader was
     /// queried. If `isStopped` is true, WAL that was received but not replayed is also checked.
     func checkDivergence(
-        _ local: LocalPosition, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
+        _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
         if let problem = await sourceProblem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
@@ -69,7 +69,7 @@ package struct Rewind: Sendable {
             await connection.close()
         } catch { return .unknown("Exception when working with primary via replication connection: \(error)") }
         let own = local.timeline
-        let ownHistory = await offPool { [wal = server.files.wal] in HistoryFile.read(own, in: wal)?.history }
+        let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         var verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
             leaderEnd: identity.lsn)
@@ -88,7 +88,7 @@ package struct Rewind: Sendable {
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
         else { return verdict }
-        let end = await WALDump(files: server.files, programs: programs).end(
+        let end = await WALDump(files: server.files, binaries: binaries).end(
             ofLastRecord: checkpoint, timeline, by: deadline)
         return DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: switchpoint)
     }
@@ -98,7 +98,7 @@ package struct Rewind: Sendable {
     private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
         let problem: String
         do throws(ControlDataError) {
-            let ours = try await reader.read(by: deadline).systemIdentifier
+            let ours = try await controlDataReader.read(by: deadline).systemIdentifier
             if ours == identity.systemIdentifier { return nil }
             problem =
                 "\(leader) is another database: its system identifier is \(identity.systemIdentifier), ours is \(ours)"
@@ -114,7 +114,7 @@ package struct Rewind: Sendable {
     ) async -> WALComparison {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
-            let found = await WALComparator(wal: server.files.wal, leader: connection)
+            let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
                 .compare(
                     part, ours: ours.filter { $0 > part.timeline }, theirs: theirs.filter { $0 > part.timeline },
                     by: deadline)
@@ -154,16 +154,16 @@ package struct Rewind: Sendable {
     /// Runs crash recovery without connections or archiving, so that the control data shows where the WAL ends
     /// (HA-077). The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
-        let data = server.files.data
+        let data = server.files.dataDirectory
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
             return "there is a backup_label: only an ordinary recovery can use it"
         }
         await archivePendingWAL(by: deadline)
-        await archiving.clearStatus()
+        await archiving.clearArchiveStatus()
         do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {
             return error.description
         }
-        var options = await lastOptions()
+        var options = await previousStartOptions()
         options["config_file"] = server.files.configuration.string
         options["archive_mode"] = "on"
         options["archive_command"] = "false"
@@ -173,9 +173,9 @@ package struct Rewind: Sendable {
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
-        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: programs.serverName) }
+        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: binaries.serverBinaryName) }
         do throws(ProgramError) {
-            let result = try await programs.run(
+            let result = try await binaries.run(
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
             if result.isSuccess { return nil }
             logger.error("Crash recovery finished with \(result.termination): \(result.errorOutput)")
@@ -184,8 +184,8 @@ package struct Rewind: Sendable {
     }
 
     /// Returns the options of the previous start, because recovery refuses to run with lower limits.
-    private func lastOptions() async -> [String: String] {
-        let path = server.files.data.appending("postmaster.opts")
+    private func previousStartOptions() async -> [String: String] {
+        let path = server.files.dataDirectory.appending("postmaster.opts")
         let text = await offPool { () -> String in (try? FileReading.text(path)) ?? "" }
         return Self.options(postmasterOptions: text)
     }
@@ -235,7 +235,7 @@ package struct Rewind: Sendable {
         if let problem = await sourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         // pg_rewind would run crash recovery itself, but fails on a crashed replica, because single-user mode does not
         // support standby mode (HA-243).
-        if (try? await reader.read(by: queryDeadline))?.state.isUnclean == true,
+        if (try? await controlDataReader.read(by: queryDeadline))?.state.isUnclean == true,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
             if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
@@ -246,7 +246,7 @@ package struct Rewind: Sendable {
         var environment = await ServerConfiguration(server).passfileEnvironment(for: connection)
         environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
-        logger.info("running pg_rewind from \(Redaction.text(text))")
+        logger.info("running pg_rewind from \(Redaction.redactText(text))")
         // Without `restore_command`, pg_rewind might fail permanently, so the lookup has a long timeout for busy hosts.
         let restore = await values.value("restore_command", by: time.now + .seconds(60)) ?? ""
         let failure: String
@@ -275,16 +275,16 @@ package struct Rewind: Sendable {
             logger.warning("Failed to rewind because primary \(leader) become unreachable")
         }
         // The failed attempt might have damaged the control file (HA-401).
-        let canTryAgain = (try? await reader.read(by: queryDeadline))?.allowsRewind == true
+        let canTryAgain = (try? await controlDataReader.read(by: queryDeadline))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
     }
 
     /// Returns PostgreSQL's error about its settings and files. Such an error must be fixed, and must not cause the
     /// data to be discarded.
     private func configurationError() async -> String? {
-        let launch = PostmasterLaunch(dataDirectory: server.files.data, configurationFile: server.files.configuration)
+        let launch = PostmasterLaunch(dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration)
         return await PostmasterFailure(
-            launch: launch, programs: programs, version: server.version / 10000, previousLogList: nil
+            launch: launch, binaries: binaries, version: server.version / 10000, previousLogList: nil
         )
         .configurationError(by: queryDeadline)
     }
@@ -327,7 +327,7 @@ package struct Rewind: Sendable {
     ) async throws(ProgramError) -> ProgramResult {
         var fetched: Set<String> = []
         while true {
-            let result = try await programs.run(
+            let result = try await binaries.run(
                 .rewind, arguments, environment: environment, english: true, by: deadline)
             logger.info("pg_rewind exit code=\(result.termination)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
@@ -341,12 +341,12 @@ package struct Rewind: Sendable {
     private static let restoreTimeout: Duration = .seconds(600)
 
     private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
-        let line = ArchiveCommand.expand(restore, path: server.files.wal.appending(segment).string, file: segment)
+        let line = ArchiveCommand.expand(restore, path: server.files.walDirectory.appending(segment).string, file: segment)
         guard let words = ParsedCommand(line) else { return false }
         logger.info("Trying to fetch the missing wal: \(line)")
         let limit = min(deadline, time.now + Self.restoreTimeout)
         do throws(ProgramError) {
-            let result = try await programs.run(words.executable, words.arguments, by: limit)
+            let result = try await binaries.run(words.executable, words.arguments, by: limit)
             if !result.isSuccess { logger.info("Failed to fetch WAL segment \(segment) required for pg_rewind") }
             return result.isSuccess
         } catch {
@@ -358,12 +358,12 @@ package struct Rewind: Sendable {
 
     private func arguments(_ source: String, restore: String) -> [String] {
         var arguments: [String] = []
-        let isConfigurationInside = server.files.configurationDirectory == server.files.data
+        let isConfigurationInside = server.files.configurationDirectory == server.files.dataDirectory
         // Before version 15, pg_rewind reads postgresql.conf only from the data directory.
         if !restore.isEmpty, isConfigurationInside || server.version >= 150_000 {
             arguments.append("--restore-target-wal")
             if !isConfigurationInside { arguments.append("--config-file=\(server.files.configuration)") }
         }
-        return arguments + ["-D", server.files.data.string, "--source-server", source]
+        return arguments + ["-D", server.files.dataDirectory.string, "--source-server", source]
     }
 }

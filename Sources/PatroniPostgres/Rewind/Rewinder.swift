@@ -43,7 +43,7 @@ final class Rewinder {
         return await divergence(from: ServerAddress(endpoint), called: leader.name.text)
     }
 
-    func divergence(from remote: RemoteSource) async -> Divergence {
+    func divergence(from remote: StandbyClusterSource) async -> Divergence {
         guard let address = ServerAddress(remote) else { return .unknown("standby_cluster names no server") }
         return await divergence(from: address, called: "the remote primary")
     }
@@ -52,7 +52,7 @@ final class Rewinder {
         guard let server = try? await instance.server() else {
             return .unknown("the version of the data directory is not known")
         }
-        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
+        let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         guard let (position, isStopped) = await findEndOfWAL(rewind) else {
             return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
@@ -67,7 +67,7 @@ final class Rewinder {
         case .diverged(let reason):
             log.warning("this server has diverged from \(name): \(reason)")
             return .diverged
-        case .forked(let reason):
+        case .conflictingTimeline(let reason):
             log.error("this server has another timeline of the same number as \(name): \(reason)")
             return .needsReinit(reason)
         case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
@@ -76,19 +76,19 @@ final class Rewinder {
     }
 
     /// Runs crash recovery first if the server has crashed, because only recovery finds the end of its WAL (HA-077, HA-235).
-    private func findEndOfWAL(_ rewind: Rewind) async -> (LocalPosition, isStopped: Bool)? {
+    private func findEndOfWAL(_ rewind: Rewind) async -> (LocalWALEnd, isStopped: Bool)? {
         if let running = try? await connections.status.queryRunningServer(by: time.now + .seconds(2)) {
-            return LocalPosition(running).map { ($0, isStopped: false) }
+            return LocalWALEnd(running).map { ($0, isStopped: false) }
         }
         guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)) else { return nil }
-        if let position = LocalPosition(control) { return (position, isStopped: !tracker.isRunning) }
+        if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
         guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else { return nil }
         do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
         await preparer.removeEmptyLockFiles()
         log.info("doing crash recovery in a single user mode")
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
         let recovered = try? await instance.controlData.read(by: time.now + .seconds(2))
-        return recovered.flatMap { LocalPosition($0) }.map { ($0, isStopped: true) }
+        return recovered.flatMap { LocalWALEnd($0) }.map { ($0, isStopped: true) }
     }
 
     /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
@@ -112,7 +112,7 @@ final class Rewinder {
         else { return }
         lastErasedRecord = record
         do throws(FileError) {
-            try await offPool { () throws(FileError) in try record.erase(in: server.files.wal) }
+            try await offPool { () throws(FileError) in try record.erase(in: server.files.walDirectory) }
         } catch { log.error("\(error)") }
     }
 
@@ -123,7 +123,7 @@ final class Rewinder {
         return await rewind(from: ServerAddress(endpoint), needsCheckpoint: false)
     }
 
-    func rewind(from remote: RemoteSource) async -> RewindOutcome {
+    func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
         guard let address = ServerAddress(remote) else { return .postponed("standby_cluster names no server") }
         return await rewind(from: address, needsCheckpoint: true)
     }
@@ -134,7 +134,7 @@ final class Rewinder {
         guard let server = try? await instance.server() else {
             return .postponed("the version of the data directory is not known")
         }
-        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
+        let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         var outcome: RewindOutcome
         if needsCheckpoint, let problem = await rewind.ensureCheckpoint(on: source) {
             outcome = .postponed("Can not use remote_member for rewind: \(problem)")

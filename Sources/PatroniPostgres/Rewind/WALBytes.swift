@@ -38,7 +38,7 @@ struct WALRange: Sendable, Hashable {
 
 /// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
 struct WALComparator {
-    let wal: FilePath
+    let walDirectory: FilePath
     let leader: SQLConnection
 
     private static let segmentSizeQuery = """
@@ -74,7 +74,7 @@ struct WALComparator {
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
-            let path = wal.appending(range.fileName(timeline, segment: segment))
+            let path = walDirectory.appending(range.fileName(timeline, segment: segment))
             let read = await offPool(by: deadline) {
                 try? FileReading.part(of: path, from: range.offset(segment: segment), count: range.count)
             }

@@ -8,7 +8,7 @@ import SystemPackage
 
 struct OfflineWALArchiver: Sendable {
     let files: ServerFiles
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
     let logger: Logger
     var time: any TimeSource = SystemTime()
 
@@ -62,7 +62,7 @@ struct OfflineWALArchiver: Sendable {
     }
 
     private func timeout(for file: String) async -> Duration {
-        let (path, timeout) = (files.wal.appending(file), baseTimeout)
+        let (path, timeout) = (files.walDirectory.appending(file), baseTimeout)
         return await offPool { () -> Duration in
             var info = stat()
             return timeout + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.minimumBytesPerSecond : 0)
@@ -82,8 +82,8 @@ struct OfflineWALArchiver: Sendable {
         logger.info("Trying to archive \(file): \(line)")
         // Like PostgreSQL, this runs the command through a shell in the data directory, because it can use relative
         // paths (HA-402).
-        let result = try await programs.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.data.string, line], by: deadline)
+        let result = try await binaries.run(
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.dataDirectory.string, line], by: deadline)
         return result.isSuccess ? nil : result.errorSummary
     }
 
@@ -94,7 +94,7 @@ struct OfflineWALArchiver: Sendable {
         return await offPool { () -> [String] in
             let names = (try? FileReading.names(in: files.archiveStatus)) ?? []
             let pending = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
-                Self.isArchivable(name) && FileReading.exists(files.wal.appending(name))
+                Self.isArchivable(name) && FileReading.exists(files.walDirectory.appending(name))
             }
             return pending.filter(Self.isHistory) + pending.filter { !Self.isHistory($0) }
         }
@@ -133,7 +133,7 @@ struct OfflineWALArchiver: Sendable {
     /// Clears `archive_status`, so that crash recovery does not archive WAL that might be discarded. PostgreSQL
     /// re-creates the status files of retained segments. It does not re-create those of history files, so they are
     /// kept.
-    func clearStatus() async {
+    func clearArchiveStatus() async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
             do throws(FileError) {

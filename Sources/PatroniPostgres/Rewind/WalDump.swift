@@ -6,12 +6,12 @@ import PatroniSupport
 
 struct WALDump: Sendable {
     let files: ServerFiles
-    let programs: PostgresPrograms
+    let binaries: PostgresBinaries
 
     /// Returns the end of the record at `position`, or nil if that record is not the last or cannot be read (HA-237).
     func end(ofLastRecord position: LSN, _ timeline: Timeline, by deadline: Moment) async -> LSN? {
-        let arguments = ["--path=\(files.wal)", "-t", "\(timeline)", "-s", "\(position)", "-n", "2"]
-        guard let result = try? await programs.run(.walDump, arguments, english: true, by: deadline) else { return nil }
+        let arguments = ["--path=\(files.walDirectory)", "-t", "\(timeline)", "-s", "\(position)", "-n", "2"]
+        guard let result = try? await binaries.run(.walDump, arguments, english: true, by: deadline) else { return nil }
         return Self.end(ofLastRecord: position, output: result.output, errors: result.errorOutput)
     }
 

@@ -10,7 +10,7 @@ import PatroniSupport
 /// Runs a member's callbacks and hooks with the current configuration.
 actor ScriptRunner: RoleCallbacks {
     private let scope: String
-    private let programs: PostgresPrograms
+    private let binaries: PostgresBinaries
     private let time: any TimeSource
     private let logger: Logger
     private var settings: PostgresSettings
@@ -23,7 +23,7 @@ actor ScriptRunner: RoleCallbacks {
         self.settings = settings
         self.time = time
         self.logger = logger
-        programs = PostgresPrograms(binDirectory: settings.binDirectory, programNames: settings.binaryNames)
+        binaries = PostgresBinaries(binDirectory: settings.binDirectory, programNames: settings.binaryNames)
     }
 
     func update(_ settings: PostgresSettings) { self.settings = settings }
@@ -46,12 +46,12 @@ actor ScriptRunner: RoleCallbacks {
         let isReload = action == "on_reload"
         let previous = isReload ? reloadCallbackTask : callbackTask
         previous?.cancel()
-        let task = Task { [programs, logger, scope] in
+        let task = Task { [binaries, logger, scope] in
             // The new callback starts only after the previous one has exited.
             await previous?.value
             do throws(ProgramError) {
                 let arguments = words.arguments + [action, role.callbackName, scope]
-                _ = try await programs.run(words.executable, arguments, output: .inherited, by: .distantFuture)
+                _ = try await binaries.run(words.executable, arguments, output: .inherited, by: .distantFuture)
             } catch {
                 if case .cancelled = error { return }
                 logger.error("callback failed: \(error)")
@@ -61,7 +61,7 @@ actor ScriptRunner: RoleCallbacks {
     }
 
     /// Waits until the running callbacks have exited.
-    func drain() async {
+    func waitForCallbacks() async {
         await callbackTask?.value
         await reloadCallbackTask?.value
     }
@@ -73,7 +73,7 @@ actor ScriptRunner: RoleCallbacks {
         guard let command = settings.prePromote, !command.isEmpty else { return nil }
         guard let words = ParsedCommand(command) else { return "malformed: \(command)" }
         do throws(ProgramError) {
-            let result = try await programs.run(
+            let result = try await binaries.run(
                 words.executable, words.arguments, output: .inherited, by: .distantFuture)
             return result.isSuccess ? nil : "pre_promote ended with \(result.termination)"
         } catch { return "pre_promote: \(error)" }
@@ -85,7 +85,7 @@ actor ScriptRunner: RoleCallbacks {
         guard let command = settings.beforeStop, let words = ParsedCommand(command) else { return }
         let limit = time.now + .seconds(60)
         let half = stopDeadline.map { time.now + ($0 - time.now) / 2 } ?? limit
-        _ = try? await programs.run(
+        _ = try? await binaries.run(
             words.executable, words.arguments, output: .inherited, by: min(half, limit))
     }
 }

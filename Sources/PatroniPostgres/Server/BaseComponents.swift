@@ -24,7 +24,7 @@ package struct BaseComponents {
     /// - Parameter programs: Replaces the binaries that `configuration` specifies, for example to run them as another user.
     package init(
         _ configuration: AgentConfiguration, cluster: ClusterSettings, time: any TimeSource, logger: Logger,
-        guards: LeaseGuards? = nil, programs: PostgresPrograms? = nil
+        guards: LeaseGuards? = nil, binaries: PostgresBinaries? = nil
     ) {
         self.time = time
         log = logger
@@ -33,7 +33,7 @@ package struct BaseComponents {
         scripts = ScriptRunner(
             scope: configuration.scope, configuration.postgres, time: time,
             logger: Logger(label: "\(logger.label).callback_executor"))
-        instance = LocalInstance(configuration, cluster: cluster, programs: programs, time: time)
+        instance = LocalInstance(configuration, cluster: cluster, binaries: binaries, time: time)
         tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: changes, time: time, log: logger)
         connections = ServerConnections(instance: instance, time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)

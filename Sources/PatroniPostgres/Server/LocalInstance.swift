@@ -15,29 +15,29 @@ package final class LocalInstance {
 
     package private(set) var settings: PostgresSettings
     package private(set) var cluster: ClusterSettings
-    package private(set) var programs: PostgresPrograms
+    package private(set) var binaries: PostgresBinaries
     /// The version in the format of `server_version_num`, or nil if it has yet to be determined.
     private(set) var version: Int?
     /// Increases whenever the settings are replaced.
     private(set) var revision = 0
 
     init(
-        _ configuration: AgentConfiguration, cluster: ClusterSettings, programs: PostgresPrograms?,
+        _ configuration: AgentConfiguration, cluster: ClusterSettings, binaries: PostgresBinaries?,
         time: any TimeSource
     ) {
         name = configuration.name
         scope = configuration.scope
         settings = configuration.postgres
         self.cluster = cluster
-        self.programs =
-            programs
-            ?? PostgresPrograms(
+        self.binaries =
+            binaries
+            ?? PostgresBinaries(
                 binDirectory: configuration.postgres.binDirectory, programNames: configuration.postgres.binaryNames)
         self.time = time
     }
 
     package var controlData: ControlDataReader {
-        ControlDataReader(dataDirectory: settings.dataDirectory, programs: programs, time: time)
+        ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
     }
 
     /// Returns a snapshot of the server's description with the version of the data directory (HA-319).
@@ -62,7 +62,7 @@ package final class LocalInstance {
     func update(_ settings: PostgresSettings, cluster: ClusterSettings) {
         self.settings = settings
         self.cluster = cluster
-        (programs.binDirectory, programs.programNames) = (settings.binDirectory, settings.binaryNames)
+        (binaries.binDirectory, binaries.programNames) = (settings.binDirectory, settings.binaryNames)
         revision += 1
     }
 
@@ -73,13 +73,13 @@ package final class LocalInstance {
     func readVersionFromBinaries() async throws(JobFailure) {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(.postgres, ["--version"], english: true, by: time.now + .seconds(10))
+            result = try await binaries.run(.postgres, ["--version"], english: true, by: time.now + .seconds(10))
         } catch { throw JobFailure("\(error); is postgresql.bin_dir right?") }
         guard let word = result.output.split(separator: " ").first(where: { $0.first?.isNumber == true }),
             let major = Int(word.prefix { $0.isNumber })
         else {
             throw JobFailure(
-                "\(programs.path(.postgres)) does not tell its version: \(result.errorSummary); is postgresql.bin_dir right?"
+                "\(binaries.path(.postgres)) does not tell its version: \(result.errorSummary); is postgresql.bin_dir right?"
             )
         }
         if let obstacle = OldestVersion.unsupportedReason(major) { throw JobFailure(obstacle) }

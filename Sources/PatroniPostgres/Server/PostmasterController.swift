@@ -52,7 +52,7 @@ struct PostmasterController {
         await connections.reconfigure(runningAddress: address)
     }
 
-    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
+    func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         try await launcher.start(as: start, timeout: timeout)
     }
 
@@ -63,7 +63,7 @@ struct PostmasterController {
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
-        if let refusal = JobToken.current.refusal(at: time.now) {
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) {
             throw JobFailure("PostgreSQL was not stopped: \(refusal)")
         }
         await connections.closeAll()

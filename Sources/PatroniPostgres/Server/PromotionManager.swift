@@ -129,14 +129,14 @@ final class PromotionManager {
 
     /// Writes history files for the timelines that other promotions have claimed, so that PostgreSQL does not reuse their IDs.
     private func skipTimelines(of claim: TimelineClaim) async throws(JobFailure) {
-        guard let last = claim.skipped.last else { return }
-        let wal = try await instance.server().files.wal
+        guard let last = claim.skippedTimelines.last else { return }
+        let wal = try await instance.server().files.walDirectory
         do throws(FileError) {
             try await changeOffPool(wal) { () throws(FileError) in
-                try SkippedTimelines.write(claim.skipped, leaving: claim.own, in: wal)
+                try SkippedTimelines.write(claim.skippedTimelines, leaving: claim.currentTimeline, in: wal)
             }
         } catch { throw JobFailure("the numbers of other timelines could not be left out: \(error)") }
-        log.info("Promoting to timeline \(claim.new): up to \(last) they were given to other promotions")
+        log.info("Promoting to timeline \(claim.newTimeline): up to \(last) they were given to other promotions")
     }
 
     private func createMarker() async throws(JobFailure) {

@@ -40,7 +40,7 @@ struct ServerLauncher {
     }
 
     /// Determines the configuration for `role` and launches the server with it.
-    func start(as role: ServerStart, timeout: Duration) async throws(JobFailure) {
+    func start(as role: StartupRole, timeout: Duration) async throws(JobFailure) {
         await waitForExternalStop()
         guard await tracker.terminateOrphans() else { throw JobFailure("processes of the last server are still there") }
         let server = try await instance.server()
@@ -76,7 +76,7 @@ struct ServerLauncher {
         try await writer.write(desired, server)
         let launch = PostmasterLaunch(
             dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.configuration,
-            options: ServerParameters.options(parameters), isOrphan: true)
+            options: ServerParameters.options(parameters), reparentsToInit: true)
         let asPrimary = desired.recovery == nil
         let previousLogList = await PostmasterFailure.logListStamp(in: launch.dataDirectory)
         let started = try await tracker.spawn(launch, asPrimary: asPrimary)
@@ -107,7 +107,7 @@ struct ServerLauncher {
         // PostgreSQL's configuration check briefly creates postmaster.pid, which must not be mistaken for a running server.
         await tracker.withDiscoverySuspended {
             let failure = PostmasterFailure(
-                launch: launch, programs: instance.programs, version: server.version / 10000,
+                launch: launch, binaries: instance.binaries, version: server.version / 10000,
                 previousLogList: previousLogList)
             // The deadline is short, because a leader that cannot start releases the leader lock only afterwards.
             return JobFailure(await failure.message(status: status, by: time.now + .seconds(3)))
@@ -127,7 +127,7 @@ struct ServerLauncher {
             pending[name] = change
             let reason =
                 name == "wal_level"
-                ? "there are logical slots (\(slots.logical.joined(separator: ", ")))"
+                ? "there are logical slots (\(slots.logicalSlotNames.joined(separator: ", ")))"
                 : "there are \(slots.count) slots"
             log.warning(
                 "\(name) stays \(change.oldValue) as long as \(reason); \(change.newValue) waits for a restart after that"
@@ -149,7 +149,7 @@ struct ServerLauncher {
     /// Recovers a restored data directory to its recovery target, if it has one.
     ///
     /// - Throws: If the recovery fails, or if `role` has an upstream, because replication would continue past the target.
-    private func completePointInTimeRecovery(_ server: LocalServer, before role: ServerStart) async throws(JobFailure) {
+    private func completePointInTimeRecovery(_ server: LocalServer, before role: StartupRole) async throws(JobFailure) {
         guard let target = await writer.pendingRecoveryTarget(server) else { return }
         if case .standby(let upstream) = role, upstream != .nobody {
             throw JobFailure(
@@ -161,17 +161,17 @@ struct ServerLauncher {
         log.warning("starting point-in-time recovery of the restored data directory (\(target))")
         try await tracker.withDiscoverySuspended { () async throws(JobFailure) in
             do throws(JobFailure) {
-                try await PointInTimeRecovery(server: server, programs: instance.programs, time: time).run(to: target)
+                try await PointInTimeRecovery(server: server, binaries: instance.binaries, time: time).run(to: target)
             } catch { throw JobFailure("could not recover to \(target): \(error)") }
             log.warning("point-in-time recovery is complete; PostgreSQL continues on a new timeline")
             // The next write of the configuration would also remove the recovery settings, but with a misleading warning.
-            _ = await offPool { try? ServerFileWriter(files: server.files).stripAutomaticConfiguration() }
+            _ = await offPool { try? ServerFileWriter(files: server.files).removeRecoverySettingsFromAutoConf() }
         }
     }
 
     /// Removes the history files of an abandoned promotion. A replica does not start if it cannot follow the newest timeline.
     private func removeUnusedHistoryFiles(_ server: LocalServer) async {
-        let wal = server.files.wal
+        let wal = server.files.walDirectory
         do throws(FileError) {
             let removed = try await changeOffPool(wal) { () throws(FileError) -> [Timeline] in
                 try SkippedTimelines.removeUnused(in: wal)

@@ -44,7 +44,7 @@ struct ShutdownSupervisor {
         let permission = JobToken.current
         let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !isOpen
         guard permission.isPrimaryLimited, isLate, !primary.hasExited else { return }
-        let reason = permission.refusal(at: time.now, asPrimary: true) ?? ""
+        let reason = permission.reasonToAbort(at: time.now, asPrimary: true) ?? ""
         log.error("PostgreSQL became a primary too late (\(reason)): stopping it")
         var timeout = Self.latePrimaryTimeout
         // If the job was cancelled while this member still holds the leader lock, there is time for a clean shutdown.
@@ -61,7 +61,7 @@ struct ShutdownSupervisor {
     private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         // The role comes from pg_control, because the recovery settings of an adopted server might be unknown.
         let isPrimary = (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction
-        var supervision = StopSupervision(mode, since: time.now, settings: instance.cluster, isPrimary: isPrimary)
+        var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + Self.pollInterval
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }

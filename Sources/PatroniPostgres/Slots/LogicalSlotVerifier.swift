@@ -26,8 +26,8 @@ final class LogicalSlotVerifier {
 
     /// Compares the `catalog_xmin` of each unverified slot with the leader's (HA-275). A stale slot is never considered safe.
     func verify(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async {
-        await compareWithLeader(round.catalogXmins.filter { !round.stale.contains($0.key) }, desired, by: deadline)
-        unverifiedSlots += round.stale
+        await compareWithLeader(round.catalogXmins.filter { !round.slotsMissingWAL.contains($0.key) }, desired, by: deadline)
+        unverifiedSlots += round.slotsMissingWAL
     }
 
     /// Requires a new verification of slots that have been copied again.

@@ -6,19 +6,19 @@ import PatroniSupport
 
 /// The result of one reconciliation pass.
 struct SlotReconciliationResult: Sendable, Hashable {
-    var performed: [SlotAction] = []
+    var performedActions: [SlotAction] = []
     /// Error messages for the agent's log. The next pass retries the failed actions.
     var failures: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     var problems: [String: String] = [:]
     /// A replica's logical slots that need WAL which it no longer has. They can be repaired only by copying them again.
-    var stale: [String] = []
+    var slotsMissingWAL: [String] = []
     /// The oldest LSN in `pg_wal` on a replica that has logical slots.
     var oldestWAL: LSN?
     /// The LSNs of the existing slots, for the DCS status key (HA-288).
     var slotLSNs: [String: LSN] = [:]
     /// The logical slots that a replica must copy from the primary.
-    var missing: [String] = []
+    var slotsToCopy: [String] = []
     /// The `catalog_xmin` of each logical slot on a replica.
     var catalogXmins: [String: TransactionID] = [:]
     /// The failover slots that a replica created while it was the primary. See
@@ -27,7 +27,7 @@ struct SlotReconciliationResult: Sendable, Hashable {
 
     /// Whether the pass created a slot.
     var hasCreatedSlot: Bool {
-        performed.contains { action in
+        performedActions.contains { action in
             switch action {
             case .create, .createLogical: true
             case .drop, .advance, .advanceLogical: false
@@ -42,7 +42,7 @@ extension SlotReconciliationResult {
         switch action {
         case .create, .createLogical: problems[action.slot] = "could not be created: \(error)"
         // SQLSTATE 58P01 is undefined_file, which means that a WAL segment is missing.
-        case .advanceLogical where error.sqlState == "58P01": stale.append(action.slot)
+        case .advanceLogical where error.sqlState == "58P01": slotsMissingWAL.append(action.slot)
         case .advanceLogical: problems[action.slot] = "could not be advanced: \(error)"
         case .drop, .advance: break
         }
@@ -74,8 +74,8 @@ enum SlotReconciler {
             return ExistingSlot(
                 name: name, kind: isLogical ? .logical(database: row[7] ?? "", plugin: row[8] ?? "") : .physical,
                 isActive: row[3] == "t", restartLSN: row[4].flatMap { LSN($0) },
-                confirmedLSN: row[9].flatMap { LSN($0) }, hasTransactionHorizon: row[5] == "t",
-                isLost: row[6] == "lost", catalogHorizon: TransactionID(row[10]))
+                confirmedLSN: row[9].flatMap { LSN($0) }, holdsBackVacuum: row[5] == "t",
+                isLost: row[6] == "lost", catalogXmin: TransactionID(row[10]))
         }
         return (slots, leftovers, rows.first?[0] == "f")
     }
@@ -90,7 +90,7 @@ enum SlotReconciler {
     /// others. Each logical slot needs a connection to its own database, so logical slots are neither created nor
     /// advanced if `open` is nil.
     static func reconcile(
-        _ wanted: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
+        _ desired: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory? = nil, spare: RetentionFilter? = nil
     ) async throws(SQLError) -> SlotReconciliationResult {
         let (slots, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
@@ -98,22 +98,22 @@ enum SlotReconciler {
         result.staleFailoverSlots = leftovers
         for slot in slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         if !isPrimary {
-            result.missing = SlotPlan.missing(wanted, existing: slots)
-            for slot in slots where wanted.logical[slot.name] != nil { result.catalogXmins[slot.name] = slot.catalogHorizon }
-            let copies = slots.filter { wanted.logical[$0.name]?.kind == $0.kind && !$0.isLost }
+            result.slotsToCopy = SlotPlan.missingLogicalSlots(desired, existing: slots)
+            for slot in slots where desired.logical[slot.name] != nil { result.catalogXmins[slot.name] = slot.catalogXmin }
+            let copies = slots.filter { desired.logical[$0.name]?.kind == $0.kind && !$0.isLost }
             if !copies.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
                 result.oldestWAL = oldest
-                result.stale = copies.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
+                result.slotsMissingWAL = copies.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
             }
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
-            wanted: wanted, existing: slots, ignored: ignored, isPaused: isPaused, mayCleanHorizons: mayCleanHorizons,
+            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused, mayCleanHorizons: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
-        for action in actions where !result.stale.contains(action.slot) {
+        for action in actions where !result.slotsMissingWAL.contains(action.slot) {
             do throws(SQLError) {
                 if try await perform(action, connection, by: deadline, open: open) {
-                    result.performed.append(action)
+                    result.performedActions.append(action)
                 } else {
                     result.failures.append("\(failureMessage(action)): it is in use")
                 }
@@ -124,7 +124,7 @@ enum SlotReconciler {
                 if await !connection.isOpen { break }
             }
         }
-        if !result.performed.isEmpty, let refreshed = try? await fetchSlots(connection, by: deadline) {
+        if !result.performedActions.isEmpty, let refreshed = try? await fetchSlots(connection, by: deadline) {
             // The result includes the slots that were just created or dropped.
             result.slotLSNs = [:]
             for slot in refreshed.slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }

@@ -60,7 +60,7 @@ final class SlotManager {
                     plan, ignored: IgnoredSlots(desired.cluster, citusDatabase: instance.settings.citus?.database),
                     // Until the DCS has a configuration, `ignore_slots` is unknown, so slots are kept as in maintenance mode.
                     isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
-                    mayCleanHorizons: desired.mayCleanHorizons, connection, by: deadline,
+                    mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
                     open: { database throws(SQLError) in
                         try await self.connections.open(database: database, by: deadline)
                     },
@@ -68,14 +68,14 @@ final class SlotManager {
             }
             positions = round.slotLSNs
             report(round)
-            let missing = (round.missing + (await repairableSlots(round, desired, by: deadline))).sorted()
+            let missing = (round.slotsToCopy + (await repairableSlots(round, desired, by: deadline))).sorted()
             // A new cycle starts at once, because other members wait for a created slot and this member has to copy a missing
             // one. Advancing a slot starts no cycle: slots advance constantly, and on a replica never beyond the replayed LSN.
             if round.hasCreatedSlot || missing != missingSlots { changes.yield() }
             missingSlots = missing
             configuredLogicalSlots = plan.logical
             await verifier.verify(round, desired, by: deadline)
-            if desired.mayCleanHorizons { await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline) }
+            if desired.mayDropSlotsHoldingBackVacuum { await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline) }
         } catch { log.warning("the replication slots could not be arranged: \(error)") }
         await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
     }
@@ -91,37 +91,37 @@ final class SlotManager {
         let server = UnmanagedSlots.Server(
             postmaster: postmaster.pid, version: instance.version ?? 0,
             isFollower: !desired.isLeader && !desired.cluster.isUnlocked)
-        let review = unmanagedSlots.review(slots, wanted: plan, on: server, grace: desired.settings.ttl, at: time.now)
+        let review = unmanagedSlots.review(slots, desired: plan, on: server, grace: desired.settings.ttl, at: time.now)
         for warning in review.warnings { log.warning("\(warning)") }
         // A drop that a warning announces can be due in the next cycle.
         if !review.warnings.isEmpty { changes.yield() }
-        return names.subtracting(review.due)
+        return names.subtracting(review.droppableSlots)
     }
 
     /// Logs dropped slots and new failures, and records the problems for the status page.
     private func report(_ round: SlotReconciliationResult) {
-        for case .drop(let slot, let reason) in round.performed {
+        for case .drop(let slot, let reason) in round.performedActions {
             log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
         }
         let stale = "needs WAL that this member does not have, and is copied again when its consumer has advanced"
-        let failures = round.failures + round.stale.map { "logical slot \"\($0)\" \(stale)" }
+        let failures = round.failures + round.slotsMissingWAL.map { "logical slot \"\($0)\" \(stale)" }
         for failure in failures where !loggedFailures.contains(failure) {
             log.warning("replication slots: \(failure)")
         }
         loggedFailures = Set(failures)
-        problems = round.problems.mapValues(Redaction.text)
-        for slot in round.missing { problems[slot] = "has not been copied from the primary yet" }
-        for slot in round.stale { problems[slot] = stale }
+        problems = round.problems.mapValues(Redaction.redactText)
+        for slot in round.slotsToCopy { problems[slot] = "has not been copied from the primary yet" }
+        for slot in round.slotsMissingWAL { problems[slot] = stale }
     }
 
     /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
     private func repairableSlots(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async -> [String] {
-        guard !round.stale.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
+        guard !round.slotsMissingWAL.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
         else { return [] }
         do throws(SQLError) {
             return try await LogicalSlotCopy.usableSlots(
-                round.stale, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
+                round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
         } catch {
             log.warning("could not query the leader's logical slots: \(error)")
             return []

@@ -7,7 +7,7 @@ import SystemPackage
 struct SlotsOnDisk: Sendable, Hashable {
     var count = 0
     /// The names of the logical slots, in alphabetical order.
-    var logical: [String] = []
+    var logicalSlotNames: [String] = []
 
 }
 
@@ -24,7 +24,7 @@ extension SlotsOnDisk {
             // The database OID and the persistency follow four 32-bit fields and the 64-byte name.
             if state[84..<88].contains(where: { $0 != 0 }) { continue }
             count += 1
-            if state[80..<84].contains(where: { $0 != 0 }) { logical.append(name) }
+            if state[80..<84].contains(where: { $0 != 0 }) { logicalSlotNames.append(name) }
         }
     }
 }
@@ -37,12 +37,12 @@ extension ServerParameters {
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {
         var result = parameters
         var pending = PendingRestart()
-        func raise(_ name: String, to needed: String, from wanted: String) {
+        func raise(_ name: String, to needed: String, from desired: String) {
             result[name] = needed
-            pending[name] = ParameterChange(oldValue: needed, newValue: wanted)
+            pending[name] = ParameterChange(oldValue: needed, newValue: desired)
         }
         // PostgreSQL 19 also supports logical decoding with `wal_level = replica`.
-        if !slots.logical.isEmpty, version < 190_000, let level = parameters["wal_level"],
+        if !slots.logicalSlotNames.isEmpty, version < 190_000, let level = parameters["wal_level"],
             level.lowercased() != "logical"
         {
             raise("wal_level", to: "logical", from: level)

@@ -16,11 +16,11 @@ struct WriteProbe: Sendable {
     private static let stepTimeout: Duration = .milliseconds(1500)
 
     /// Runs the test. Returns nil if the server is not a primary.
-    func report(_ kind: WriteProbeKind = .commit, by deadline: Moment) async -> WriteReport? {
+    func run(_ kind: WriteProbeKind = .commit, by deadline: Moment) async -> WriteReport? {
         let at = time.wallTime
         do throws(SQLError) {
             let connection = try await open(by: deadline)
-            let row = try await connection.queryConfigured(Self.settingsQuery, by: stepDeadline(deadline)).first
+            let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: stepDeadline(deadline)).first
             guard let row, !row.bool("in_recovery") else {
                 await connection.close()
                 return nil

@@ -148,7 +148,7 @@ struct EtcdStartCheckCommand: NodeCommand {
             let obstacle = path.blocker(to: installed)
         else { return }
         throw NodeError(
-            "cannot start etcd \(installed) on the data of etcd \(path.local)\nHINT: \(obstacle) If the versions in "
+            "cannot start etcd \(installed) on the data of etcd \(path.localVersion)\nHINT: \(obstacle) If the versions in "
                 + "\"\(EtcdUpgradePath.file(layout))\" are out of date, delete that file.")
     }
 }

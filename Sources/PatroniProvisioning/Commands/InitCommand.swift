@@ -79,7 +79,7 @@ struct InitCommand: NodeCommand {
             if let existing {
                 try await NodeMembership(host: host, node: existing).requireMember()
                 let isSame = existing.role == .founder && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
-                try options.check(against: existing, isSameCommand: isSame && existing.plan?.adopts ?? adopt == adopt)
+                try options.check(against: existing, isSameCommand: isSame && existing.plan?.adoptsExistingServer ?? adopt == adopt)
                 setup = Setup(host: host, node: existing)
             } else {
                 let (node, changes) = try await plan(host, dcs)
@@ -162,7 +162,7 @@ struct InitCommand: NodeCommand {
         var adoption: Adoption?
         if adopt {
             let found = try await Adoption(LocalSQL(host: host, port: port))
-            (adoption, plan.adopts) = (found, true)
+            (adoption, plan.adoptsExistingServer) = (found, true)
             database.dataDirectory = found.dataDirectory
             let debian = try await ExistingServer.debian(on: port, host)
             plan.existingServer = debian?.isRunning == true ? debian : .unmanaged(in: found.dataDirectory)

@@ -49,7 +49,7 @@ struct JoinCommand: NodeCommand {
             try SetupPreflight.require(["openssl"], from: .openssl)
             var setup: Setup
             if let existing = try NodeRecord.read(host.layout) {
-                let text = existing.plan?.files[SetupPlan.caCertificateName] ?? (try? OwnedFile.read(host.layout.caCertificate)) ?? ""
+                let text = existing.plan?.pemFiles[SetupPlan.caCertificateName] ?? (try? OwnedFile.read(host.layout.caCertificate)) ?? ""
                 let hash = try? await CertificateAuthority.firstCertificate(in: text, host.tools).hash
                 let isSame = existing.role == (witness ? .witness : .server) && hash == token.caHash
                 try await NodeMembership(host: host, node: existing).requireMember()
@@ -90,15 +90,15 @@ struct JoinCommand: NodeCommand {
         }
         let preflight = SetupPreflight(host: host)
         var plan = SetupPlan()
-        (plan.files, plan.etcdURLs) = (bundle.files, etcdStatus.clientURLs)
+        (plan.pemFiles, plan.etcdURLs) = (bundle.files, etcdStatus.clientURLs)
         if !witness {
             let peerSettings = bundle.settings["postgresql"]
-            let programs = try await preflight.findBinDirectory(
+            let binaries = try await preflight.findBinDirectory(
                 version: bundle.postgresVersion, given: options.binDir,
                 hint: peerSettings?["bin_dir"]?.string.map { FilePath($0) })
             let port = peerSettings?["connect_address"]?.string.flatMap { Endpoint.split($0, defaultPort: 5432)?.port }
             let database = MemberSettings.Database(
-                dataDirectory: options.dataDirectory(scope: new.scope), binDirectory: programs,
+                dataDirectory: options.dataDirectory(scope: new.scope), binDirectory: binaries,
                 port: options.port ?? port ?? 5432)
             plan.settings = MemberSettings(layout: host.layout, name: new.name, address: address)
                 .joiningMember(bundle, database)

@@ -96,7 +96,7 @@ struct RemoveCommand: NodeCommand {
             guard let etcdStatus, etcdStatus.hasQuorum || !force, !isUnfinished else {
                 return try await removal.continueAlone(etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
-            let members = try await removal.find(in: etcdStatus)
+            let members = try await removal.membersToRemove(in: etcdStatus)
             if members.isEmpty { return host.printLine("Nothing to do: etcd has no such member any more.") }
             host.printLine(
                 "\(members.map(\.label).joinedAsList("and")) will be removed from etcd, and can only come back by a new join."

@@ -50,7 +50,7 @@ package struct NodeCommandLine: Sendable {
         guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
             return false
         }
-        return Schema.local.contains { setting in setting.keys.first.flatMap { tree[$0] } != nil }
+        return Schema.local.contains { setting in setting.pathComponents.first.flatMap { tree[$0] } != nil }
     }
 
     /// Runs the command and exits with status 0 on success, 1 on failure and 2 for invalid arguments.

@@ -23,7 +23,7 @@ struct UnregisterCommand: NodeCommand {
     static func run(on host: Host) async throws(NodeError) {
         // A witness has no database, and an unfinished setup unregisters the cluster when it is resumed.
         if try NodeRecord.read(host.layout) != nil, !FileReading.exists(host.layout.configurationFile) { return }
-        let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
+        let loader = ConfigurationLoader(path: host.layout.configurationDirectory.string, environment: [:])
         let postgres = try NodeError.catching {
             try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current).local.postgres
         }

@@ -12,22 +12,22 @@ struct EtcdAdmin: Sendable {
     private let host: Host
     private let http: HTTPTransport
     /// The client URLs that are queried for the member list.
-    private let seeds: [String]
+    private let seedURLs: [String]
 
-    init(_ host: Host, seeds: [String]) throws(NodeError) {
+    init(_ host: Host, seedURLs: [String]) throws(NodeError) {
         var tls = ClientTLSSettings()
         tls.caFile = host.layout.caCertificate
         tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
         http = try NodeError.catching { try HTTPTransport(tls: tls, time: host.time) }
         self.host = host
-        self.seeds = seeds
+        self.seedURLs = seedURLs
     }
 
     /// Creates a client that queries this node's member first, and then the other known members.
     init(_ host: Host, _ node: NodeRecord) throws(NodeError) {
         let own = host.layout.clientURL(node.address)
         let known = EtcdEndpointsFile(layout: host.layout).urls + (node.plan?.etcdURLs ?? [])
-        try self.init(host, seeds: [own] + known.filter { $0 != own })
+        try self.init(host, seedURLs: [own] + known.filter { $0 != own })
     }
 
     @discardableResult
@@ -35,13 +35,13 @@ struct EtcdAdmin: Sendable {
         async throws(NodeError) -> JSON
     {
         let request = HTTPRequest(.post, "\(url)/v3/\(path)", body: Array(body.text().utf8))
-        let answer: HTTPClientResponse
-        do throws(HTTPFailure) { answer = try await http.send(request, by: host.time.now + limit) } catch {
+        let response: HTTPClientResponse
+        do throws(HTTPFailure) { response = try await http.send(request, by: host.time.now + limit) } catch {
             throw NodeError("etcd does not answer: \(error)")
         }
-        let json = answer.json
-        guard let json, answer.isSuccess else {
-            throw NodeError("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(answer.status)")")
+        let json = response.json
+        guard let json, response.isSuccess else {
+            throw NodeError("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(response.status)")")
         }
         return json
     }
@@ -50,7 +50,7 @@ struct EtcdAdmin: Sendable {
     func clusterStatus(excluding excluded: String? = nil) async throws(NodeError) -> EtcdClusterStatus {
         var failures: [String] = []
         var fallback: EtcdClusterStatus?
-        for seed in seeds where seed != excluded {
+        for seed in seedURLs where seed != excluded {
             do throws(NodeError) {
                 let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
                 let etcdStatus = EtcdClusterStatus(members: await withStatus(rows.map(EtcdClusterStatus.Member.init)))
@@ -70,7 +70,7 @@ struct EtcdAdmin: Sendable {
     /// Returns the `cluster/member/list` responses of the servers that have just confirmed their state with a quorum.
     func currentMemberLists() async -> [JSON] {
         await withTaskGroup(of: JSON?.self) { group in
-            for seed in seeds {
+            for seed in seedURLs {
                 group.addTask {
                     guard (try? await call(seed, "kv/range", EtcdMembership.readBarrier, within: .seconds(3))) != nil
                     else { return nil }

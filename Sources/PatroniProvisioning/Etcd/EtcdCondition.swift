@@ -39,14 +39,14 @@ struct EtcdHealth: Sendable {
     var upgradePath: EtcdUpgradePath? {
         guard let version = localMember?.status?.version else { return nil }
         let oldest = clusterStatus.members.compactMap { $0.status?.version }.min { EtcdUpgradePath.isOlder($0, than: $1) }
-        return EtcdUpgradePath(local: version, oldest: oldest ?? version)
+        return EtcdUpgradePath(localVersion: version, oldestVersion: oldest ?? version)
     }
 
     var upgradeBlocker: String? {
         guard let installedVersion, let localMember, let path = upgradePath, let reason = path.blocker(to: installedVersion) else {
             return nil
         }
-        return "etcd \(installedVersion) is installed on \(localMember.label), and can't follow \(path.local), which keeps running. "
+        return "etcd \(installedVersion) is installed on \(localMember.label), and can't follow \(path.localVersion), which keeps running. "
             + "\(reason) Do not restart that node until then."
     }
 

@@ -49,7 +49,7 @@ struct EtcdJoinCheck: Sendable {
     static func versionProblem(installed: String, _ etcdStatus: EtcdClusterStatus) -> String? {
         let versions = etcdStatus.voters.compactMap(\.status?.version)
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
-            EtcdUpgradePath(local: oldest, oldest: oldest).blocker(to: installed) != nil
+            EtcdUpgradePath(localVersion: oldest, oldestVersion: oldest).blocker(to: installed) != nil
         else { return nil }
         return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
             + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "

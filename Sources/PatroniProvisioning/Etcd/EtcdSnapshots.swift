@@ -37,7 +37,7 @@ struct EtcdSnapshots: Sendable {
     private func save(_ label: String, _ write: (FilePath) async throws(NodeError) -> Void)
         async throws(NodeError) -> FilePath
     {
-        let directory = host.layout.snapshots
+        let directory = host.layout.snapshotDirectory
         try OwnedFile.createDirectory(directory, for: .owner)
         let time = host.time.wallTime.iso8601().prefix(19).filter { $0 != ":" }
         let new = "\(time)Z-\(label).db"

@@ -6,9 +6,9 @@ import SystemPackage
 
 struct EtcdUpgradePath: Sendable, Equatable {
     /// The version that this node's member runs.
-    var local: String
+    var localVersion: String
     /// The lowest version among all members.
-    var oldest: String
+    var oldestVersion: String
 
     /// Returns the major, minor and patch numbers, or an empty array if `version` cannot be parsed.
     private static func numbers(_ version: String) -> [Int] {
@@ -21,13 +21,13 @@ struct EtcdUpgradePath: Sendable, Equatable {
     }
 
     func isDowngrade(to new: String) -> Bool {
-        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(local).prefix(2))
+        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(localVersion).prefix(2))
     }
 
     /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
     func blocker(to new: String) -> String? {
-        let (target, lowest) = (Self.numbers(new), Self.numbers(oldest))
-        if !target.isEmpty, target.prefix(2) == Self.numbers(local).prefix(2) { return nil }
+        let (target, lowest) = (Self.numbers(new), Self.numbers(oldestVersion))
+        if !target.isEmpty, target.prefix(2) == Self.numbers(localVersion).prefix(2) { return nil }
         guard !target.isEmpty, !lowest.isEmpty, !isDowngrade(to: new), target[0] == lowest[0],
             target[1] - 1 <= lowest[1]
         else {
@@ -35,9 +35,9 @@ struct EtcdUpgradePath: Sendable, Equatable {
         }
         // etcd 3.6 reads the membership from the v3 backend, in which earlier versions can leave a promoted member
         // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
-        guard target.starts(with: [3, 6]), Self.isOlder(oldest, than: "3.5.26") else { return nil }
+        guard target.starts(with: [3, 6]), Self.isOlder(oldestVersion, than: "3.5.26") else { return nil }
         return
-            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldest). Install 3.5.26 or a "
+            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldestVersion). Install 3.5.26 or a "
             + "later 3.5 release on all nodes first."
     }
 
@@ -49,12 +49,12 @@ struct EtcdUpgradePath: Sendable, Equatable {
 
 // The maintenance service records the versions, so that a reboot cannot perform an upgrade that the service has refused.
 extension EtcdUpgradePath {
-    static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfiguration.appending("versions.json") }
+    static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("versions.json") }
 
     static func recorded(_ layout: NodeLayout) -> EtcdUpgradePath? {
         let json = try? JSON.parse(try FileReading.bytes(file(layout)))
         guard let own = json?["own"]?.string, let oldest = json?["oldest"]?.string else { return nil }
-        return EtcdUpgradePath(local: own, oldest: oldest)
+        return EtcdUpgradePath(localVersion: own, oldestVersion: oldest)
     }
 
     /// Records the versions. Unless `isComplete` is true, the previously recorded oldest version is kept, because an
@@ -62,9 +62,9 @@ extension EtcdUpgradePath {
     func record(_ layout: NodeLayout, isComplete: Bool) throws(NodeError) {
         var new = self
         let previous = Self.recorded(layout)
-        if let previous, !isComplete, Self.isOlder(previous.oldest, than: oldest) { new.oldest = previous.oldest }
+        if let previous, !isComplete, Self.isOlder(previous.oldestVersion, than: oldestVersion) { new.oldestVersion = previous.oldestVersion }
         guard new != previous else { return }
-        let json: JSON = ["own": .string(new.local), "oldest": .string(new.oldest)]
+        let json: JSON = ["own": .string(new.localVersion), "oldest": .string(new.oldestVersion)]
         try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
     }
 }

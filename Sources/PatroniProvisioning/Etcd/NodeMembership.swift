@@ -65,7 +65,7 @@ struct NodeMembership: Sendable {
     /// If this node has been removed, stops and disables its services and returns true. No data is deleted.
     private func enforce(_ admin: EtcdAdmin) async throws(NodeError) -> Bool {
         if try await record(admin) { return false }
-        guard await isRemoved(), let lock = NodeLock(host.layout.lock) else { return false }
+        guard await isRemoved(), let lock = NodeLock(host.layout.lockFile) else { return false }
         defer { lock.release() }
         var membership = current
         membership.isRemoved = true

@@ -29,9 +29,9 @@ struct Host: Sendable {
     func confirm(unless isAgreed: Bool) async throws(NodeError) {
         if isAgreed { return }
         Output.write("Go on? [y/N] ", to: STDOUT_FILENO)
-        let answer = await offPool { () -> String? in readLine() }
-        guard let answer else { throw NodeError("no answer, so nothing was changed; --yes goes on without one") }
-        guard ["y", "yes"].contains(answer.lowercased().filter { !$0.isWhitespace }) else {
+        let response = await offPool { () -> String? in readLine() }
+        guard let response else { throw NodeError("no answer, so nothing was changed; --yes goes on without one") }
+        guard ["y", "yes"].contains(response.lowercased().filter { !$0.isWhitespace }) else {
             throw NodeError("nothing was changed")
         }
     }
@@ -40,9 +40,9 @@ struct Host: Sendable {
     func withScratch<Value>(_ body: (FilePath) async throws(NodeError) -> Value) async throws(NodeError)
         -> Value
     {
-        try OwnedFile.remove(layout.scratch)
-        try OwnedFile.createDirectory(layout.scratch, for: .owner)
-        defer { try? OwnedFile.remove(layout.scratch) }
-        return try await body(layout.scratch)
+        try OwnedFile.remove(layout.scratchDirectory)
+        try OwnedFile.createDirectory(layout.scratchDirectory, for: .owner)
+        defer { try? OwnedFile.remove(layout.scratchDirectory) }
+        return try await body(layout.scratchDirectory)
     }
 }

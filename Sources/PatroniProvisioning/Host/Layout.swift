@@ -22,37 +22,37 @@ struct NodeLayout: Sendable {
     }
 
     // The agent can read the following files.
-    var configuration: FilePath { root.appending("etc/patroni") }
-    var configurationFile: FilePath { configuration.appending("patroni.yml") }
+    var configurationDirectory: FilePath { root.appending("etc/patroni") }
+    var configurationFile: FilePath { configurationDirectory.appending("patroni.yml") }
     /// Its name sorts after `patroni.yml`, so its list of etcd servers takes precedence.
-    var endpointsFile: FilePath { configuration.appending("store.yml") }
-    var certificates: FilePath { configuration.appending("tls") }
-    var caCertificate: FilePath { certificates.appending("ca.crt") }
+    var endpointsFile: FilePath { configurationDirectory.appending("store.yml") }
+    var certificateDirectory: FilePath { configurationDirectory.appending("tls") }
+    var caCertificate: FilePath { certificateDirectory.appending("ca.crt") }
     /// The certificate and the key share a file, so that one rename replaces both.
-    var memberIdentity: FilePath { certificates.appending("member.pem") }
+    var memberIdentity: FilePath { certificateDirectory.appending("member.pem") }
 
     // etcd can read the following files, but not the passwords in the agent's.
-    var etcdConfiguration: FilePath { root.appending("etc/patroni-etcd") }
-    var etcdSettings: FilePath { etcdConfiguration.appending("etcd.conf") }
-    var etcdCACertificate: FilePath { etcdConfiguration.appending("ca.crt") }
-    var etcdIdentity: FilePath { etcdConfiguration.appending("etcd.pem") }
+    var etcdConfigurationDirectory: FilePath { root.appending("etc/patroni-etcd") }
+    var etcdSettings: FilePath { etcdConfigurationDirectory.appending("etcd.conf") }
+    var etcdCACertificate: FilePath { etcdConfigurationDirectory.appending("ca.crt") }
+    var etcdIdentity: FilePath { etcdConfigurationDirectory.appending("etcd.pem") }
     /// systemd deletes this directory whenever etcd stops.
     var etcdRuntime: FilePath { root.appending("run/patroni-etcd") }
     /// Settings that apply to a single start of etcd.
     var etcdOneTimeSettings: FilePath { etcdRuntime.appending("once.conf") }
 
-    var state: FilePath { root.appending("var/lib/patroni") }
-    var record: FilePath { state.appending("machine.json") }
-    var caKey: FilePath { state.appending("ca.key") }
-    var tokens: FilePath { state.appending("tokens.json") }
-    var etcdData: FilePath { state.appending("etcd") }
-    var snapshots: FilePath { state.appending("snapshots") }
-    var scratch: FilePath { privateScratch ?? state.appending("scratch") }
+    var stateDirectory: FilePath { root.appending("var/lib/patroni") }
+    var nodeRecordFile: FilePath { stateDirectory.appending("machine.json") }
+    var caKey: FilePath { stateDirectory.appending("ca.key") }
+    var tokensFile: FilePath { stateDirectory.appending("tokens.json") }
+    var etcdData: FilePath { stateDirectory.appending("etcd") }
+    var snapshotDirectory: FilePath { stateDirectory.appending("snapshots") }
+    var scratchDirectory: FilePath { privateScratch ?? stateDirectory.appending("scratch") }
 
     /// The join service's only writable directory.
     var joinRuntime: FilePath { root.appending("run/patroni-door") }
 
-    var lock: FilePath { root.appending("run/patroni-machine.lock") }
+    var lockFile: FilePath { root.appending("run/patroni-machine.lock") }
     var toolsLock: FilePath { root.appending("run/patroni-tools.lock") }
 
     func clientURL(_ address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdClients))" }

@@ -27,7 +27,7 @@ final class NodeLock: Sendable {
     /// holds a second, shared lock.
     static func acquire(_ layout: NodeLayout) async throws(NodeError) -> (lock: NodeLock, tools: ToolRunner) {
         let lock = try await retrying(within: .seconds(30)) { () throws(NodeError) in
-            guard let lock = NodeLock(layout.lock) else {
+            guard let lock = NodeLock(layout.lockFile) else {
                 throw NodeError(
                     "another patroni command, or patroni-care, is at work here: repeat this one after it")
             }
@@ -39,7 +39,7 @@ final class NodeLock: Sendable {
                     "a program of an interrupted command still runs (lslocks shows it): repeat this one after it")
             }
         }
-        try OwnedFile.remove(layout.scratch)
+        try OwnedFile.remove(layout.scratchDirectory)
         return (lock, ToolRunner(prefix: ["flock", "--shared", layout.toolsLock.string]))
     }
 }

@@ -23,18 +23,18 @@ struct AdoptedSettings: Sendable {
         """
 
     /// Settings that are not carried over, because they locate the server and its files or have no effect on a primary.
-    private static let managed: Set = [
+    private static let settingsNotCarriedOver: Set = [
         "cluster_name", "config_file", "data_directory", "external_pid_file", "hba_file", "hot_standby", "ident_file",
         "listen_addresses", "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file",
         "recovery_min_apply_delay", "stats_temp_directory",
     ]
 
     /// The result of ``query``.
-    let facts: JSON
+    let queryResult: JSON
 
     /// Throws if `settings` would lose anything. Returns the deliberate changes, for the plan that the operator confirms.
     func verify(against settings: JSONObject) throws(NodeError) -> [String] {
-        let errors = facts["errors"].stringArray
+        let errors = queryResult["errors"].stringArray
         guard errors.isEmpty else {
             throw NodeError(
                 "cannot adopt the server: its configuration files have entries that are not in effect\n"
@@ -45,7 +45,7 @@ struct AdoptedSettings: Sendable {
         let dynamic = settings["bootstrap"]?["dcs"]
         let shared = dynamic?["postgresql"]?["parameters"]?.object ?? [:]
         let new = Parameters(shared).merging(Parameters(settings["postgresql"]?["parameters"]?.object ?? [:]))
-        let old = Parameters(facts["values"]?.object ?? [:])
+        let old = Parameters(queryResult["values"]?.object ?? [:])
         // The agent starts a stopped server as a standby, which cannot replay WAL of that level.
         guard old["wal_level"] != "minimal" else {
             throw NodeError(
@@ -53,7 +53,7 @@ struct AdoptedSettings: Sendable {
             )
         }
         var changes: [String] = []
-        for (name, value) in old.sorted where !Self.managed.contains(name.lowercased()) {
+        for (name, value) in old.sorted where !Self.settingsNotCarriedOver.contains(name.lowercased()) {
             // A byte that is not valid UTF-8 was replaced when the value was read.
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
@@ -89,7 +89,7 @@ struct AdoptedSettings: Sendable {
     private func verifyReferences(in settings: JSONObject) throws(NodeError) {
         let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
         for key in ["pg_hba", "pg_ident"] {
-            let file = FilePath(facts[key]?.string ?? "")
+            let file = FilePath(queryResult[key]?.string ?? "")
             guard file.removingLastComponent() != data else { continue }
             for line in (settings["postgresql"]?[key]).stringArray where Self.hasRelativeReference(line) {
                 throw NodeError(

@@ -11,14 +11,14 @@ struct Adoption: Sendable {
     static let replicator = "patroni_replicator"
 
     /// The output of `patroni --generate-config`.
-    let draft: JSON
+    let generatedConfiguration: JSON
     /// The server's replication slots. The agent would drop slots that are not in its configuration, and their
     /// consumers would lose their position.
     let slots: [String]
     let settings: AdoptedSettings
 
-    init(draft: JSON, slots: [String] = [], settings: AdoptedSettings = AdoptedSettings(facts: .null)) {
-        (self.draft, self.slots, self.settings) = (draft, slots, settings)
+    init(generatedConfiguration: JSON, slots: [String] = [], settings: AdoptedSettings = AdoptedSettings(queryResult: .null)) {
+        (self.generatedConfiguration, self.slots, self.settings) = (generatedConfiguration, slots, settings)
     }
 
     init(_ sql: LocalSQL) async throws(NodeError) {
@@ -40,14 +40,14 @@ struct Adoption: Sendable {
         let text = try await sql.host.asPostgres.run([program.string, "--generate-config", "--dsn", sql.connectionString()])
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
-        draft = try NodeError.catching { try YAML.parse(text) }
+        generatedConfiguration = try NodeError.catching { try YAML.parse(text) }
         // Captured output is limited in size. This section comes last, so its absence means that the output was
         // truncated.
-        guard draft["tags"] != nil else {
+        guard generatedConfiguration["tags"] != nil else {
             throw NodeError("cannot adopt the server: its configuration is too large")
         }
         let explicit = try await sql.run(AdoptedSettings.query)
-        settings = AdoptedSettings(facts: try NodeError.catching { try JSON.parse(explicit) })
+        settings = AdoptedSettings(queryResult: try NodeError.catching { try JSON.parse(explicit) })
     }
 
     /// The files in the data directory that the new configuration supersedes, with their contents. If they were kept,
@@ -68,13 +68,13 @@ struct Adoption: Sendable {
         return try await !tools.run(["find", "-L"] + directories + search).isEmpty
     }
 
-    var dataDirectory: FilePath { FilePath(draft["postgresql"]?["data_dir"]?.string ?? "") }
-    var binDirectory: FilePath { FilePath(draft["postgresql"]?["bin_dir"]?.string ?? "") }
+    var dataDirectory: FilePath { FilePath(generatedConfiguration["postgresql"]?["data_dir"]?.string ?? "") }
+    var binDirectory: FilePath { FilePath(generatedConfiguration["postgresql"]?["bin_dir"]?.string ?? "") }
 
     /// Replaces the parameters and authentication rules of a new cluster with those of the adopted server.
     func apply(to tree: inout JSONObject) {
-        var shared = draft["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
-        var local = draft["postgresql"]?["parameters"]?.object ?? [:]
+        var shared = generatedConfiguration["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
+        var local = generatedConfiguration["postgresql"]?["parameters"]?.object ?? [:]
         // A server that already uses TLS keeps the certificate that its clients trust.
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
@@ -97,8 +97,8 @@ struct Adoption: Sendable {
                     "superuser": ["username": .string(Self.superuser)],
                     "replication": ["username": .string(Self.replicator)],
                 ],
-                "pg_hba": JSON(strings: rules + (draft["postgresql"]?["pg_hba"]).stringArray),
-                "pg_ident": draft["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
+                "pg_hba": JSON(strings: rules + (generatedConfiguration["postgresql"]?["pg_hba"]).stringArray),
+                "pg_ident": generatedConfiguration["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
             ],
         ])
         if !slots.isEmpty {

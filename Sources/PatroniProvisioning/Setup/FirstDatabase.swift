@@ -15,7 +15,7 @@ struct InitialDatabase: Sendable {
     /// directory.
     func create() async throws(NodeError) {
         guard OwnedFile.isEmpty(data) else { return }
-        let (new, programs, postgres) = (
+        let (new, binaries, postgres) = (
             data.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")), host.asPostgres
         )
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
@@ -25,13 +25,13 @@ struct InitialDatabase: Sendable {
         try await postgres.run(["rm", "-rf", "--", new.string])
         try await postgres.run(
             [
-                programs.appending("initdb").string, "-D", new.string, "-U", "postgres", "--auth-local=peer",
+                binaries.appending("initdb").string, "-D", new.string, "-U", "postgres", "--auth-local=peer",
                 "--auth-host=scram-sha-256",
             ]
                 + options, within: .seconds(600))
         try await postgres.run(
             [
-                programs.appending("postgres").string, "--single", "-D", new.string, "-c", "exit_on_error=on",
+                binaries.appending("postgres").string, "--single", "-D", new.string, "-c", "exit_on_error=on",
                 "postgres",
             ], input: roleStatements)
         try await postgres.run(["mv", "-T", "--", new.string, data.string])
@@ -47,7 +47,7 @@ struct InitialDatabase: Sendable {
 
     /// Moves aside the files that the member's configuration supersedes. A file that was modified since the plan was
     /// made remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
-    func addMissingFiles() async throws(NodeError) {
+    func prepareAdoptedConfigurationFiles() async throws(NodeError) {
         for (name, planned) in plan.supersededFiles where !planned.isEmpty {
             let file = data.appending(name)
             guard let text = try? FileReading.text(file), !text.isEmpty else { continue }

@@ -13,7 +13,7 @@ struct SetupPreflight: Sendable {
     /// Checks that the binaries are installed, no earlier configuration exists and the ports are free. Adds the
     /// services that must be stopped to the plan.
     func check(_ node: NodeRecord, _ plan: inout SetupPlan) async throws(NodeError) {
-        try await checkEarlierMember()
+        try await requireNoExistingMember()
         var ports = node.role == .witness ? [] : [layout.ports.restAPI, layout.ports.joinService]
         if node.runsEtcd {
             // patroni-etcd.service requires this path and this user.
@@ -33,14 +33,14 @@ struct SetupPreflight: Sendable {
                 "another program listens on port \(port) (ss -ltnp shows it): stop it"
                     + (advice ? ", or use that etcd with --etcd" : ""))
         }
-        guard node.role != .witness, !plan.adopts else { return }
+        guard node.role != .witness, !plan.adoptsExistingServer else { return }
         try await checkDataDirectory(FilePath(plan.postgresSetting("data_dir")))
-        plan.existingServer = try await resident(on: plan.port, node)
+        plan.existingServer = try await existingServer(on: plan.port, node)
     }
 
     /// Throws unless `package` or a replacement provides all of `programs`, which are names in `PATH` or absolute paths.
-    static func require(_ programs: [String], from package: Distribution.Package) throws(NodeError) {
-        guard let missing = programs.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
+    static func require(_ binaries: [String], from package: Distribution.Package) throws(NodeError) {
+        guard let missing = binaries.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
         throw NodeError("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
 
@@ -51,10 +51,10 @@ struct SetupPreflight: Sendable {
         let inPath = SystemInfo.findExecutable("initdb")?.parent
         let newest = BinDirectoryLocator.installedDirectory().flatMap { $0.isEmpty ? inPath : $0 }
         for directory in given.map({ [FilePath($0)] }) ?? usual + [hint, newest].compactMap(\.self) {
-            var programs = PostgresPrograms(binDirectory: directory)
-            programs.prefix = host.asPostgres.prefix
+            var binaries = PostgresBinaries(binDirectory: directory)
+            binaries.commandPrefix = host.asPostgres.prefix
             guard FileReading.exists(directory.appending("initdb")),
-                let found = await programs.majorVersion(by: host.time.now + .seconds(10)), found == version ?? found
+                let found = await binaries.majorVersion(by: host.time.now + .seconds(10)), found == version ?? found
             else { continue }
             if let obstacle = OldestVersion.unsupportedReason(found) { throw NodeError(obstacle) }
             return directory
@@ -65,14 +65,14 @@ struct SetupPreflight: Sendable {
                 + "Alternatively, specify their directory with --bin-dir.")
     }
 
-    private func checkEarlierMember() async throws(NodeError) {
-        let names = (try? FileReading.names(in: layout.configuration)) ?? []
+    private func requireNoExistingMember() async throws(NodeError) {
+        let names = (try? FileReading.names(in: layout.configurationDirectory)) ?? []
         if let file = names.first(where: { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }) {
             throw NodeError(
-                "\(layout.configuration)/\(file) configures a member already: if it is not in use, move it away first")
+                "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first")
         }
-        guard OwnedFile.isEmpty(layout.certificates) else {
-            throw NodeError("\(layout.certificates) holds files: if they are not in use, move them away first")
+        guard OwnedFile.isEmpty(layout.certificateDirectory) else {
+            throw NodeError("\(layout.certificateDirectory) holds files: if they are not in use, move them away first")
         }
         if try await host.services.isRunning(Services.agent) {
             throw NodeError("the service patroni runs on this machine: it is a member of a cluster already")
@@ -96,7 +96,7 @@ struct SetupPreflight: Sendable {
         }
     }
 
-    private func resident(on port: Int, _ node: NodeRecord) async throws(NodeError) -> ExistingServer? {
+    private func existingServer(on port: Int, _ node: NodeRecord) async throws(NodeError) -> ExistingServer? {
         let server = try await ExistingServer.debian(on: port, host)
         let advice =
             node.role == .founder

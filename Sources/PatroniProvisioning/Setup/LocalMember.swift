@@ -19,7 +19,7 @@ struct LocalMember: Sendable {
 
     /// Loads the current configuration files.
     init(_ host: Host) throws(NodeError) {
-        let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
+        let loader = ConfigurationLoader(path: host.layout.configurationDirectory.string, environment: [:])
         try self.init(try NodeError.catching { try loader.load().values }, time: host.time)
     }
 
@@ -78,16 +78,16 @@ struct LocalMember: Sendable {
 
     /// Requests a switchover and lets the cluster choose the candidate, as `patronictl switchover` does.
     func switchOver(from leader: Member) async throws(NodeError) {
-        let answer: HTTPClientResponse
+        let response: HTTPClientResponse
         do throws(HTTPFailure) {
-            answer = try await client.send(
+            response = try await client.send(
                 .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
                 by: time.now + .seconds(120)
             )
         } catch { throw NodeError("this member leads, and its agent does not answer: \(error)") }
-        guard answer.isSuccess else {
+        guard response.isSuccess else {
             throw NodeError(
-                "this member leads, and can't hand over: \(answer.text.prefix(300)). patronictl ready tells what a "
+                "this member leads, and can't hand over: \(response.text.prefix(300)). patronictl ready tells what a "
                     + "successor lacks")
         }
     }
@@ -99,6 +99,6 @@ struct LocalMember: Sendable {
     }
 
     private func page(_ path: String, of member: Member) async -> JSON? {
-        await client.page(path, of: member, by: time.now + .seconds(3))
+        await client.fetchJSON(path, from: member, by: time.now + .seconds(3))
     }
 }

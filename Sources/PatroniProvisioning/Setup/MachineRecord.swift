@@ -31,11 +31,11 @@ struct NodeRecord: Sendable, Equatable {
 
     /// Reads the record. Returns nil if neither `init` nor `join` has been started on this node.
     static func read(_ layout: NodeLayout) throws(NodeError) -> NodeRecord? {
-        guard FileReading.exists(layout.record) else { return nil }
-        guard let json = try? JSON.parse(try OwnedFile.read(layout.record)), let scope = json["scope"]?.string,
+        guard FileReading.exists(layout.nodeRecordFile) else { return nil }
+        guard let json = try? JSON.parse(try OwnedFile.read(layout.nodeRecordFile)), let scope = json["scope"]?.string,
             let name = json["name"]?.string, let address = json["address"]?.string,
             let role = json["role"]?.string.flatMap(Role.init), let runsEtcd = json["runs_etcd"]?.bool
-        else { throw NodeError("\(layout.record) can't be read: bring it back from a backup") }
+        else { throw NodeError("\(layout.nodeRecordFile) can't be read: bring it back from a backup") }
         let stage: Stage =
             SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .member)
         return NodeRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
@@ -55,8 +55,8 @@ struct NodeRecord: Sendable, Equatable {
         ]
         if let plan { json["plan"] = plan.json }
         if stage == .leaving { json["leaving"] = true }
-        try OwnedFile.createDirectory(layout.state, for: .all)
-        try OwnedFile.write(layout.record, json.text(.spaced) + "\n", for: .owner)
+        try OwnedFile.createDirectory(layout.stateDirectory, for: .all)
+        try OwnedFile.write(layout.nodeRecordFile, json.text(.spaced) + "\n", for: .owner)
     }
 
     /// Validates a name. It appears in paths, certificates, slots and etcd settings, so only safe characters are

@@ -19,7 +19,7 @@ struct MemberSettings: Sendable {
 
     struct Passwords: Sendable { var superuser, replication, restAPI: String }
 
-    static let stores = ["etcd3", "consul", "zookeeper"]
+    static let dcsSectionNames = ["etcd3", "consul", "zookeeper"]
 
     /// Returns the configuration of the first member. The DCS section is that of an external DCS, or nil for the
     /// cluster's own etcd.
@@ -60,7 +60,7 @@ struct MemberSettings: Sendable {
         let peerSettings = bundle.settings
         var tree = JSONObject()
         let shared =
-            ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.stores
+            ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.dcsSectionNames
             + ["authentication", "use_unix_socket", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
         for path in shared.map({ $0.split(separator: ".").map(String.init)[...] }) {
             if let value = peerSettings.value(at: path) { tree.set(value, at: path) }
@@ -70,7 +70,7 @@ struct MemberSettings: Sendable {
         }
         if bundle.etcdMembers.isEmpty {
             for (path, name) in Self.dcsCertificateFiles(in: peerSettings) {
-                tree.set(.string(layout.certificates.appending(name).string), at: path[...])
+                tree.set(.string(layout.certificateDirectory.appending(name).string), at: path[...])
             }
         } else {
             tree.apply(patch: etcdSection(bundle.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
@@ -87,7 +87,7 @@ struct MemberSettings: Sendable {
 
     /// Returns the settings that refer to DCS certificate files, and the names of their copies on a joining node.
     static func dcsCertificateFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
-        stores.flatMap { dcs in
+        dcsSectionNames.flatMap { dcs in
             ["cacert", "cert", "key"].filter { tree[dcs]?[$0]?.string != nil }.map {
                 ([dcs, $0], "\(dcs)-\($0).pem")
             }

@@ -13,7 +13,7 @@ struct RemoveProcedure: Sendable {
     private var layout: NodeLayout { host.layout }
 
     /// Returns the named members that are still in etcd. Throws if one of them is still running or is unknown.
-    func find(in etcdStatus: EtcdClusterStatus) async throws(NodeError) -> [EtcdClusterStatus.Member] {
+    func membersToRemove(in etcdStatus: EtcdClusterStatus) async throws(NodeError) -> [EtcdClusterStatus.Member] {
         var found: [EtcdClusterStatus.Member] = []
         for name in names {
             guard let member = etcdStatus.members.first(where: { $0.name == name || $0.address == name }) else {

@@ -80,9 +80,9 @@ struct ExistingServer: Sendable, Equatable {
         } else if let unit {
             try await host.services.disableAndStop(unit)
         }
-        guard let programs = BinDirectoryLocator.directory(ofServerIn: dataDirectory) else { return }
+        guard let binaries = BinDirectoryLocator.directory(ofServerIn: dataDirectory) else { return }
         try await host.asPostgres.run(
-            [programs.appending("pg_ctl").string, "stop", "-D", dataDirectory.string, "-m", "fast", "-t", "900"],
+            [binaries.appending("pg_ctl").string, "stop", "-D", dataDirectory.string, "-m", "fast", "-t", "900"],
             within: .seconds(910))
     }
 }

@@ -19,7 +19,7 @@ struct Setup {
         if plan.stopsIdleEtcd { lines.append("switch off etcd.service, which holds no keys") }
         if node.runsEtcd { lines.append("run a member of etcd at \(layout.clientURL(node.address))") }
         let data = plan.postgresSetting("data_dir")
-        if plan.adopts {
+        if plan.adoptsExistingServer {
             lines.append("add the roles \(Adoption.superuser) and \(Adoption.replicator) to the server in \(data)")
             lines.append("take it out of its service and RESTART it once, listening on all addresses")
         } else if node.role != .witness {
@@ -64,14 +64,14 @@ struct Setup {
         switch plan.nextStep {
         case .certificates: try await writeCertificates(plan)
         case .etcd: if node.runsEtcd { try await startEtcd(plan) }
-        case .roles: if plan.adopts { try await database.addRoles() }
+        case .roles: if plan.adoptsExistingServer { try await database.addRoles() }
         case .database:
             guard node.role != .witness else { return }
             try await plan.existingServer?.stopAndDisable(host)
             let parent = FilePath(plan.postgresSetting("data_dir")).parent
             if !FileReading.exists(parent) { try OwnedFile.createDirectory(parent, of: layout.postgresUser, mode: 0o755) }
-            if plan.adopts {
-                try await database.addMissingFiles()
+            if plan.adoptsExistingServer {
+                try await database.prepareAdoptedConfigurationFiles()
             } else if node.role == .founder {
                 try await database.create()
             }
@@ -84,8 +84,8 @@ struct Setup {
 
     private func writeCertificates(_ plan: SetupPlan) async throws(NodeError) {
         let agent = OwnedFile.Readers.group(of: layout.postgresUser)
-        try OwnedFile.createDirectory(layout.certificates, for: agent)
-        var files = plan.files
+        try OwnedFile.createDirectory(layout.certificateDirectory, for: agent)
+        var files = plan.pemFiles
         if node.role == .founder {
             // Nothing trusts the CA until this step is complete, so a repeated step can safely create a new one.
             let new = try await CertificateAuthority(host: host).create(for: node.scope)
@@ -95,11 +95,11 @@ struct Setup {
             if name == SetupPlan.caKeyName {
                 try OwnedFile.write(layout.caKey, text, for: .owner)
             } else {
-                try OwnedFile.write(layout.certificates.appending(FilePath(name).fileName), text, for: agent)
+                try OwnedFile.write(layout.certificateDirectory.appending(FilePath(name).fileName), text, for: agent)
             }
         }
         if node.runsEtcd {
-            try OwnedFile.createDirectory(layout.etcdConfiguration, for: .group(of: layout.etcdUser))
+            try OwnedFile.createDirectory(layout.etcdConfigurationDirectory, for: .group(of: layout.etcdUser))
             try OwnedFile.write(
                 layout.etcdCACertificate, try OwnedFile.read(layout.caCertificate), for: .group(of: layout.etcdUser))
         }

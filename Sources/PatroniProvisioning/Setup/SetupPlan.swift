@@ -14,13 +14,13 @@ struct SetupPlan: Sendable, Equatable {
     /// The member's configuration, which is empty for a witness.
     var settings = JSONObject()
     /// The contents of PEM files, keyed by file name.
-    var files: [String: String] = [:]
+    var pemFiles: [String: String] = [:]
     /// The client URLs of the etcd cluster that this node joins.
     var etcdURLs: [String] = []
     /// An existing PostgreSQL server that must release its port.
     var existingServer: ExistingServer?
     /// Whether the cluster takes over the existing server's data.
-    var adopts = false
+    var adoptsExistingServer = false
     /// The contents of the configuration files in the adopted data directory at the time that `settings` was derived,
     /// keyed by name.
     var supersededFiles: [String: String] = [:]
@@ -34,18 +34,18 @@ struct SetupPlan: Sendable, Equatable {
         guard let json, let next = json["next"]?.string.flatMap(Step.init) else { return nil }
         self.nextStep = next
         settings = json["settings"]?.object ?? [:]
-        files = json["files"].stringDictionary
+        pemFiles = json["files"].stringDictionary
         etcdURLs = json["etcd"].stringArray
         existingServer = ExistingServer(json["resident"])
-        adopts = json["adopts"] == true
+        adoptsExistingServer = json["adopts"] == true
         supersededFiles = json["superseded_files"].stringDictionary
         stopsIdleEtcd = json["ends_idle_etcd"] == true
     }
 
     var json: JSON {
         [
-            "next": .string(nextStep.rawValue), "settings": .object(settings), "files": JSON(stringDictionary: files),
-            "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null, "adopts": .bool(adopts),
+            "next": .string(nextStep.rawValue), "settings": .object(settings), "files": JSON(stringDictionary: pemFiles),
+            "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null, "adopts": .bool(adoptsExistingServer),
             "ends_idle_etcd": .bool(stopsIdleEtcd), "superseded_files": JSON(stringDictionary: supersededFiles),
         ]
     }

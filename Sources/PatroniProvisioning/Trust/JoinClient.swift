@@ -34,7 +34,7 @@ struct JoinClient: Sendable {
     /// Adds a key and a certificate for it to the plan of a witness.
     func addingCertificate(to witness: NodeRecord) async throws(NodeError) -> NodeRecord {
         // The join service of an earlier version cannot sign, and sends the CA key instead. `WitnessRenewal` deletes it later.
-        guard var plan = witness.plan, plan.files[SetupPlan.caKeyName] == nil else { return witness }
+        guard var plan = witness.plan, plan.pemFiles[SetupPlan.caKeyName] == nil else { return witness }
         let request = try await SigningRequest(host.tools)
         let body: JSON = [
             "name": .string(witness.name), "address": .string(witness.address), "request": .string(request.pem),
@@ -43,7 +43,7 @@ struct JoinClient: Sendable {
         guard let identity = await request.identity(with: response.text, host.tools) else {
             throw NodeError("\(endpoint) did not return a certificate for this node's key")
         }
-        plan.files[host.layout.memberIdentity.fileName] = identity
+        plan.pemFiles[host.layout.memberIdentity.fileName] = identity
         var certified = witness
         certified.stage = .settingUp(plan)
         return certified

@@ -18,7 +18,7 @@ final class JoinServer: RequestHandler {
     private let makeBundle: BundleProvider
     private let log = Logger(label: "patroni.door")
     private let limiter = Mutex(AuthRateLimiter())
-    private let signatures = Atomic(0)
+    private let scratchDirectoryCounter = Atomic(0)
 
     init(_ host: Host, makeBundle: @escaping BundleProvider) {
         self.host = host
@@ -38,7 +38,7 @@ final class JoinServer: RequestHandler {
         let endpoint = Endpoint(host: address, port: host.layout.ports.joinService)
         var options = ServerOptions(
             listen: endpoint, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
-        (options.limits.body, options.limits.head, options.limits.connections) = (2048, 2048, 64)
+        (options.limits.maximumBodySize, options.limits.maximumHeadSize, options.limits.maximumConnections) = (2048, 2048, 64)
         let server = HTTPServer(handler: self, log: log, time: host.time)
         do throws(ServerFailure) { try await server.apply(options) } catch {
             throw NodeError("could not listen for join requests on \(endpoint): \(error)")
@@ -93,7 +93,7 @@ final class JoinServer: RequestHandler {
     private func authority() -> CertificateAuthority {
         var host = host
         host.layout.privateScratch =
-            host.layout.joinRuntime.appending("scratch-\(signatures.add(1, ordering: .relaxed).newValue)")
+            host.layout.joinRuntime.appending("scratch-\(scratchDirectoryCounter.add(1, ordering: .relaxed).newValue)")
         return CertificateAuthority(host: host)
     }
 

@@ -10,7 +10,7 @@ struct TokenFile: Sendable {
 
     /// The unexpired tokens, oldest first. An unreadable file yields none, which keeps the join service closed.
     var validTokens: [Entry] {
-        let rows = (try? JSON.parse(try FileReading.bytes(host.layout.tokens)))?.array ?? []
+        let rows = (try? JSON.parse(try FileReading.bytes(host.layout.tokensFile)))?.array ?? []
         let now = host.time.wallTime
         return rows.compactMap { row in
             guard let text = row["token"]?.string, let token = try? JoinToken(text), let ends = row["ends"]?.wallTime,
@@ -29,9 +29,9 @@ struct TokenFile: Sendable {
         let rows = (validTokens + [new]).map { entry -> JSON in
             ["token": .string("\(entry.token)"), "ends": .string(entry.ends.iso8601())]
         }
-        try OwnedFile.write(host.layout.tokens, JSON.array(rows).text() + "\n", for: .owner)
+        try OwnedFile.write(host.layout.tokensFile, JSON.array(rows).text() + "\n", for: .owner)
         return new
     }
 
-    func revokeAll() throws(NodeError) { try OwnedFile.remove(host.layout.tokens) }
+    func revokeAll() throws(NodeError) { try OwnedFile.remove(host.layout.tokensFile) }
 }

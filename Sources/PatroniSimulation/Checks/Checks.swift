@@ -10,16 +10,16 @@ import PatroniSupport
 struct InvariantChecker {
     private var seenPromotions = 0
     /// The promotion that created the latest timeline in the cluster's timeline history.
-    private var recordedWriter: ModelWriter?
+    private var recordedPromotion: ModelPromotionID?
     private var manualFailover: ManualFailover?
-    private var identifier: SystemIdentifier?
-    private var healedAt: Moment?
+    private var systemIdentifier: SystemIdentifier?
+    private var faultsEndedAt: Moment?
     private var convergedAt: Moment?
 
     /// When each member's agent last requested a promotion.
     private var promotionRequestTimes: [Int: Moment] = [:]
-    private var exposure: UnleasedPrimaryCheck
-    private var standstill = FrozenLeaderCheck()
+    private var unleasedPrimaryCheck: UnleasedPrimaryCheck
+    private var frozenLeaderCheck = FrozenLeaderCheck()
     private var clusterPromotion = ClusterPromotionCheck()
     /// The version of `/sync` when the cluster became a standby cluster.
     private var syncBeforeDemotion: KeyVersion?
@@ -32,22 +32,22 @@ struct InvariantChecker {
         var until: Moment?
     }
 
-    init(members: Int) { exposure = UnleasedPrimaryCheck(members: members) }
+    init(members: Int) { unleasedPrimaryCheck = UnleasedPrimaryCheck(members: members) }
 
     // MARK: Checks after every step
 
     mutating func checkAfterStep(_ world: World) {
         checkSingleWriter(world)
         checkPromotions(world)
-        if let leader = standstill.overdueLeader(world) {
-            world.violate(.frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
+        if let leader = frozenLeaderCheck.overdueLeader(world) {
+            world.recordViolation(.frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
         }
-        if let problem = clusterPromotion.check(world) { world.violate(.standbyLeader, problem) }
+        if let problem = clusterPromotion.check(world) { world.recordViolation(.standbyLeader, problem) }
     }
 
     /// Invariant 1: at most one server accepts writes.
     private mutating func checkSingleWriter(_ world: World) {
-        let exposed = exposure.overdueMembers(world)
+        let exposed = unleasedPrimaryCheck.overdueMembers(world)
         var leaseHolders = 0
         var writers = 0
         var isSpared = false
@@ -67,14 +67,14 @@ struct InvariantChecker {
         }
         guard writers > 1 else { return }
         if let idle = exposed.first {
-            world.violate(
+            world.recordViolation(
                 .oneWriter, "\(world.members[idle].name) goes on accepting writes beside another primary")
         }
         if leaseHolders > 1 {
-            world.violate(.oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
-        } else if world.plan.hasFencer, !isSpared, !isPausedForSome(world) {
+            world.recordViolation(.oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
+        } else if world.plan.hasFencer, !isSpared, !isAnyMemberPaused(world) {
             let names = world.members.filter { world.fleet.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
-            world.violate(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
+            world.recordViolation(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
         }
     }
 
@@ -93,7 +93,7 @@ struct InvariantChecker {
     }
 
     /// Returns whether any member is in maintenance mode. Members observe its end at different times.
-    private func isPausedForSome(_ world: World) -> Bool {
+    private func isAnyMemberPaused(_ world: World) -> Bool {
         world.dcs.cluster.configuration?.values["pause"] == true
             || world.members.contains { $0.incarnation?.isPaused ?? $0.wasPaused }
     }
@@ -109,7 +109,7 @@ struct InvariantChecker {
         }
         if let mixing = world.fleet.mixedWALEvents.first {
             let (standby, upstream) = (world.fleet[mixing.standby].name, world.fleet[mixing.upstream].name)
-            world.violate(.noMixing, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
+            world.recordViolation(.noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
     }
 
@@ -134,12 +134,12 @@ struct InvariantChecker {
             world.fleet.abandonCommitsMissing(on: promotion.server)
             // The operator has chosen which timeline history is valid, even if the new primary fails before recording
             // it.
-            if let recordedWriter, world.fleet[promotion.server].files?.log.contains(recordedWriter) == false { self.recordedWriter = nil }
-        } else if !promotion.lost.isEmpty {
-            world.violate(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lost)")
+            if let recordedPromotion, world.fleet[promotion.server].files?.wal.contains(recordedPromotion) == false { self.recordedPromotion = nil }
+        } else if !promotion.lostCommits.isEmpty {
+            world.recordViolation(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
         }
-        if let recordedWriter, let log = world.fleet[promotion.server].files?.log, !log.contains(recordedWriter), !isManual {
-            world.violate(.noForks, "\(name) leads on WAL that does not contain the recorded history")
+        if let recordedPromotion, let log = world.fleet[promotion.server].files?.wal, !log.contains(recordedPromotion), !isManual {
+            world.recordViolation(.noForks, "\(name) leads on WAL that does not contain the recorded history")
         }
     }
 
@@ -153,7 +153,7 @@ struct InvariantChecker {
         case ClusterKey.sync: syncChanged(world, world.dcs.cluster.sync)
         case ClusterKey.successors: successorsChanged(world, world.dcs.cluster)
         case ClusterKey.configuration:
-            modeChanged(world, world.dcs.cluster)
+            synchronousModeChanged(world, world.dcs.cluster)
             clusterPromotion.configurationChanged(world)
         case ClusterKey.leader:
             clusterPromotion.leaderChanged(world, world.dcs.cluster.leader?.name)
@@ -164,7 +164,7 @@ struct InvariantChecker {
             }
         case ClusterKey.history: historyChanged(world, world.dcs.cluster)
         case ClusterKey.initialize: initializeChanged(world, world.dcs.cluster.initialize)
-        case ClusterKey.failover: requestChanged(world, world.dcs.cluster.failover)
+        case ClusterKey.failover: failoverRequestChanged(world, world.dcs.cluster.failover)
         default: break
         }
     }
@@ -184,13 +184,13 @@ struct InvariantChecker {
         }
         updateDurabilityGuarantee(world, sync, world.dcs.cluster.configuration)
         if let leader = sync.leader, sync.hasStandby(leader) {
-            world.violate(.keys, "the sync key names \(leader) as leader and as standby")
+            world.recordViolation(.consistentDCSKeys, "the sync key names \(leader) as leader and as standby")
         }
         if Set(sync.standbys).count != sync.standbys.count {
-            world.violate(.keys, "the sync key names a standby twice")
+            world.recordViolation(.consistentDCSKeys, "the sync key names a standby twice")
         }
         if sync.quorum < 0 || sync.quorum > sync.standbys.count {
-            world.violate(.keys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
+            world.recordViolation(.consistentDCSKeys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
         }
     }
 
@@ -201,11 +201,11 @@ struct InvariantChecker {
         guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
             writer != leader.name, successors.version?.number ?? 0 >= leader.version?.number ?? .max
         else { return }
-        world.violate(.keys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
+        world.recordViolation(.consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
     }
 
     /// Disabling synchronous replication ends its durability guarantee, even while the sync key remains.
-    private mutating func modeChanged(_ world: World, _ cluster: Cluster) {
+    private mutating func synchronousModeChanged(_ world: World, _ cluster: Cluster) {
         world.fleet.advance(to: world.now)
         if world.standbyCluster != nil { syncBeforeDemotion = cluster.sync.version }
         updateDurabilityGuarantee(world, cluster.sync, cluster.configuration)
@@ -228,25 +228,25 @@ struct InvariantChecker {
         guard let history = cluster.history else { return }
         let timelines = history.rows.map(\.timeline)
         if timelines != timelines.sorted() || Set(timelines).count != timelines.count {
-            world.violate(.keys, "the history is out of order: \(history.json.text())")
+            world.recordViolation(.consistentDCSKeys, "the history is out of order: \(history.json.text())")
         }
         guard let leader = cluster.leader?.name, let server = world.fleet.server(named: leader) else { return }
         if let made = world.fleet.promotions.last(where: { $0.server == server && $0.timeline == history.current }) {
-            recordedWriter = made.writer
+            recordedPromotion = made.promotionID
         }
     }
 
     private mutating func initializeChanged(_ world: World, _ key: InitializeKey) {
         guard let found = key.identifier else { return }
-        if let identifier, identifier != found {
-            world.violate(.keys, "the cluster has changed its identity from \(identifier) to \(found)")
+        if let systemIdentifier, systemIdentifier != found {
+            world.recordViolation(.consistentDCSKeys, "the cluster has changed its identity from \(systemIdentifier) to \(found)")
         }
-        identifier = found
+        systemIdentifier = found
     }
 
     mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(member: member) }
 
-    private mutating func requestChanged(_ world: World, _ request: FailoverRequest?) {
+    private mutating func failoverRequestChanged(_ world: World, _ request: FailoverRequest?) {
         guard let manual = manualFailover, manual.until == nil else { return }
         let isPending = request?.isSwitchover == false && request?.candidate == world.members[manual.member].name
         if !isPending { manualFailover?.until = world.now + .seconds(300) }
@@ -254,7 +254,7 @@ struct InvariantChecker {
 
     // MARK: Decisions
 
-    func checkDecision(_ world: World, _ incarnation: Incarnation, _ verdict: Verdict, _ cycle: Cycle) {
+    func checkDecision(_ world: World, _ incarnation: Incarnation, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
         if case .act(.takeOver, _) = verdict.decision { checkBoundedLoss(world, incarnation, cycle.observation) }
         checkMaintenanceMode(world, verdict, cycle)
     }
@@ -263,14 +263,14 @@ struct InvariantChecker {
     /// to be.
     private func checkBoundedLoss(_ world: World, _ incarnation: Incarnation, _ seen: Observation) {
         guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover, case .cluster(let cluster) = seen.dcs,
-            let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.log,
+            let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.wal,
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
-        world.violate(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+        world.recordViolation(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
     }
 
     /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
-    private func checkMaintenanceMode(_ world: World, _ verdict: Verdict, _ cycle: Cycle) {
+    private func checkMaintenanceMode(_ world: World, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
         guard cycle.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
         let request: FailoverRequest? =
             if case .cluster(let cluster) = cycle.observation.dcs { cluster.failover } else { nil }
@@ -284,14 +284,14 @@ struct InvariantChecker {
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
             // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
             // standby leader.
-            case .start(.standbyLeader): cycle.memory.role == .demoted
-            case .start(.standby): cycle.memory.role == .demoted || cycle.memory.unstartedClone != nil
-            case .rewind: cycle.memory.role == .demoted
+            case .start(.standbyLeader): cycle.ruleState.role == .demoted
+            case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.unstartedClone != nil
+            case .rewind: cycle.ruleState.role == .demoted
             case .follow(_, restart: false), .checkDivergence: true
             default: false
             }
         if !isAllowed {
-            world.violate(.pause, "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
+            world.recordViolation(.maintenanceModeRespected, "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
         }
     }
 
@@ -304,13 +304,13 @@ struct InvariantChecker {
         guard world.fleet.acceptsWrites(on: ServerID(incarnation.member)), !incarnation.isPaused,
             !incarnation.lease.isValid(at: member.clock.local(world.now))
         else { return }
-        world.violate(.oneWriter, "\(member.name) lets its primary go on without the leader key")
+        world.recordViolation(.oneWriter, "\(member.name) lets its primary go on without the leader key")
     }
 
     // MARK: Recovery after the faults
 
     mutating func beginConvergenceChecks(_ world: World) {
-        healedAt = world.now
+        faultsEndedAt = world.now
         scheduleConvergenceCheck(world)
     }
 
@@ -324,9 +324,9 @@ struct InvariantChecker {
     private mutating func checkConvergence(_ world: World) {
         let problem = Self.healthProblem(world)
         if problem == nil {
-            if convergedAt == nil, let healedAt {
+            if convergedAt == nil, let faultsEndedAt {
                 convergedAt = world.now
-                world.statistics.longestRecovery = max(world.statistics.longestRecovery, world.now - healedAt)
+                world.statistics.longestRecovery = max(world.statistics.longestRecovery, world.now - faultsEndedAt)
             }
             if let convergedAt, let enough = world.plan.earlyExitAfter, world.now - convergedAt >= enough {
                 world.isOver = true
@@ -339,7 +339,7 @@ struct InvariantChecker {
     /// Invariant 4: the cluster is healthy at the end.
     func checkFinalState(_ world: World) {
         guard convergedAt == nil, let problem = Self.healthProblem(world) else { return }
-        world.violate(.healing, problem)
+        world.recordViolation(.clusterRecovers, problem)
     }
 
     /// The leader must be a primary or, in a standby cluster, must stream from the other site.
@@ -359,8 +359,8 @@ struct InvariantChecker {
     /// Returns whether the member has WAL that the standby leader lacks while the source is an archive, with which no
     /// comparison is possible. The member then waits until the operator decides which data to keep.
     private static func hasDivergedFromArchive(_ member: SimulatedMember, _ leader: ServerID, _ world: World) -> Bool {
-        guard world.standbyCluster?.hasServer == false, let theirs = world.fleet[leader].files?.log,
-            let own = world.fleet[ServerID(member.index)].files?.log
+        guard world.standbyCluster?.hasServer == false, let theirs = world.fleet[leader].files?.wal,
+            let own = world.fleet[ServerID(member.index)].files?.wal
         else { return false }
         return !own.isPrefix(of: theirs)
     }
@@ -381,7 +381,7 @@ struct InvariantChecker {
             guard standby.isStreaming else {
                 return "\(member.name) does not stream: \(server.timeline.map { "timeline \($0)" } ?? "")"
             }
-            guard server.timeline == world.fleet[primary].files?.log.timeline else {
+            guard server.timeline == world.fleet[primary].files?.wal.timeline else {
                 return "\(member.name) is on another timeline than \(leader)"
             }
         }

@@ -12,7 +12,7 @@ struct ClusterPromotionCheck {
     private var isStandbyCluster = false
     private var currentLeader: (name: MemberName, since: Moment)?
     /// The standby leader that must become the primary.
-    private var expected: (member: Int, since: Moment)?
+    private var expectedPrimary: (member: Int, since: Moment)?
 
     /// After this time, a member is certain to have noticed that it is the leader.
     private static let settlingTime: Duration = .seconds(15)
@@ -30,29 +30,29 @@ struct ClusterPromotionCheck {
     mutating func configurationChanged(_ world: World) {
         let was = isStandbyCluster
         isStandbyCluster = world.standbyCluster != nil
-        expected = nil
+        expectedPrimary = nil
         guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.settlingTime,
             let member = world.members.first(where: { $0.name == currentLeader.name }), isUndisturbed(member, world),
             // After a reboot the agent has no lease, and it lets the lock in its name expire.
             member.incarnation?.lease != Lease.none, keepsKeyUntilNextCycle(world), !isBehindHistory(member, world)
         else { return }
-        expected = (member.index, world.now)
+        expectedPrimary = (member.index, world.now)
     }
 
     /// Returns a description of the violation, if there is one.
     mutating func check(_ world: World) -> String? {
-        guard let (index, since) = expected else { return nil }
+        guard let (index, since) = expectedPrimary else { return nil }
         let member = world.members[index]
         guard isUndisturbed(member, world) else {
-            expected = nil
+            expectedPrimary = nil
             return nil
         }
         if world.dcs.cluster.leader?.name != member.name {
             return "\(member.name) led the standby cluster, and gave its key away when that was promoted"
         }
-        if world.fleet.acceptsWrites(on: ServerID(index)) { expected = nil }
+        if world.fleet.acceptsWrites(on: ServerID(index)) { expectedPrimary = nil }
         if let replayed = member.replayEnds, replayed > world.now {
-            expected = (index, replayed)
+            expectedPrimary = (index, replayed)
             return nil
         }
         return world.now - since > Self.timeout
@@ -64,14 +64,14 @@ struct ClusterPromotionCheck {
     }
 
     private func isBehindHistory(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let recorded = world.dcs.cluster.timeline, let log = world.fleet[ServerID(member.index)].files?.log
+        guard let recorded = world.dcs.cluster.timeline, let log = world.fleet[ServerID(member.index)].files?.wal
         else { return false }
         return log.timeline < recorded
     }
 
     private func isUndisturbed(_ member: SimulatedMember, _ world: World) -> Bool {
         guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
-            life.operatorJobs == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
+            life.operatorJobCount == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
             !world.dcsFaults.isAnyActive, world.dcs.cluster.failover == nil,
             world.dcs.cluster.configuration?.values["pause"] != true
         else { return false }

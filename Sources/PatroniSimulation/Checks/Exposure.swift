@@ -7,23 +7,23 @@ import PatroniSupport
 /// agent must stop a primary that has no lease.
 struct UnleasedPrimaryCheck {
     /// For each member, when its server started accepting writes without a lease while its agent could stop it.
-    private var since: [Moment?]
+    private var unleasedSince: [Moment?]
 
     /// More time than a working agent needs: the timeouts of a forced stop and of the preceding HA cycle.
     static let timeout: Duration = .seconds(20)
 
-    init(members: Int) { since = Array(repeating: nil, count: members) }
+    init(members: Int) { unleasedSince = Array(repeating: nil, count: members) }
 
     /// Returns the members that have had enough time to stop their primary.
     mutating func overdueMembers(_ world: World) -> [Int] {
         var found: [Int] = []
-        for index in since.indices {
+        for index in unleasedSince.indices {
             guard world.fleet.acceptsWrites(on: ServerID(index)), couldBeStoppedWithoutLease(world.members[index], world) else {
-                since[index] = nil
+                unleasedSince[index] = nil
                 continue
             }
-            let began = since[index] ?? world.now
-            since[index] = began
+            let began = unleasedSince[index] ?? world.now
+            unleasedSince[index] = began
             if world.now - began > Self.timeout { found.append(index) }
         }
         return found

@@ -42,7 +42,7 @@ struct FrozenLeaderCheck {
             if member.isSpare { return true }
             guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
                 // An operator's request, such as a restart, waits for the server.
-                life.operatorJobs == 0,
+                life.operatorJobCount == 0,
                 !member.isDiskStalled
             else {
                 return false
@@ -54,14 +54,14 @@ struct FrozenLeaderCheck {
     /// Returns whether another member is eligible for promotion and is within the allowed replication lag.
     private func hasSuccessor(_ leader: SimulatedMember, _ world: World) -> Bool {
         let cluster = world.dcs.cluster
-        guard let last = world.fleet[ServerID(leader.index)].files?.log else { return false }
+        guard let last = world.fleet[ServerID(leader.index)].files?.wal else { return false }
         let allowed =
             cluster.configuration?.values["maximum_lag_on_failover"]?.int.map(ByteCount.init)
             ?? ClusterSettings().maximumLagOnFailover
         return world.members.contains { member in
             let server = world.fleet[ServerID(member.index)]
             guard member.index != leader.index, !member.isSpare, member.tags.isEmpty, server.phase == .standby,
-                let log = server.files?.log
+                let log = server.files?.wal
             else { return false }
             return (cluster.sync.isEmpty || cluster.sync.hasStandby(member.name)) && log.timeline == last.timeline
                 && log.end.lag(behind: last.end) <= allowed

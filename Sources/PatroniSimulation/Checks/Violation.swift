@@ -5,12 +5,12 @@ enum Invariant: Int, CaseIterable {
     case oneWriter = 1
     case noLostCommits
     case noForks
-    case healing
-    case pause
-    case keys
+    case clusterRecovers
+    case maintenanceModeRespected
+    case consistentDCSKeys
     case frozenLeaderStepsDown
     case standbyLeader
-    case noMixing
+    case noMixedWAL
     case boundedLoss
     case survivesRestore
 }

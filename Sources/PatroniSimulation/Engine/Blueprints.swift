@@ -12,15 +12,15 @@ final class SimulatedConfigurationCache {
     /// ones.
     private var files: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
-    private let place = PathContext(home: "/nowhere", workingDirectory: "/nowhere")
+    private let pathContext = PathContext(home: "/nowhere", workingDirectory: "/nowhere")
 
-    func tree(_ plan: HistoryPlan, _ member: Int, tags: JSONObject) -> JSONObject {
+    func localConfigurationValues(_ plan: HistoryPlan, _ member: Int, tags: JSONObject) -> JSONObject {
         let name = SimulatedMember.name(member).text
         return [
             "scope": "model", "name": .string(name),
             "restapi": ["listen": "127.0.0.1:1", "connect_address": .string("\(name):8008")],
             "embedded": ["path": "/nowhere/store.db"],
-            "bootstrap": ["dcs": .object(plan.dynamic)],
+            "bootstrap": ["dcs": .object(plan.dynamicConfiguration)],
             "tags": .object(tags),
             "postgresql": [
                 "listen": "127.0.0.1:1", "connect_address": .string("\(name):5432"), "data_dir": "/nowhere/data",
@@ -34,11 +34,11 @@ final class SimulatedConfigurationCache {
 
     /// `copy` is the copy of the dynamic configuration in the data directory.
     func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration? {
-        let key = "\(member) \(plan.dynamic.text()) \(tags.text()) \(copy?.text() ?? "")"
+        let key = "\(member) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }
-        let loaded = LocalConfiguration(values: tree(plan, member, tags: tags))
+        let loaded = LocalConfiguration(values: localConfigurationValues(plan, member, tags: tags))
         let made = try? LayeredConfiguration(
-            loader: loader, loaded: loaded, at: place,
+            loader: loader, loaded: loaded, at: pathContext,
             alone: file(plan, member, tags, loaded.values),
             findCopy: { _ in copy })
         if layeredByKey.count > 2000 { layeredByKey = [:] }
@@ -50,9 +50,9 @@ final class SimulatedConfigurationCache {
         _ plan: HistoryPlan, _ member: Int, _ tags: JSONObject, _ tree: JSONObject
     ) -> EffectiveConfiguration? {
         let key = "\(member) \(tags.text())"
-        var file = files[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: place))
+        var file = files[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
         files[key] = file
-        file?.agent.bootstrap?.dcs = plan.dynamic
+        file?.agent.bootstrap?.dcs = plan.dynamicConfiguration
         return file
     }
 }

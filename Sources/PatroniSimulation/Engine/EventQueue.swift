@@ -18,7 +18,7 @@ struct EventQueue {
     private var freeSlots: [Int] = []
     private var scheduledCount = 0
 
-    var next: Moment? { heap.first?.at }
+    var nextEventTime: Moment? { heap.first?.at }
 
     mutating func add(at moment: Moment, _ action: @escaping () -> Void) {
         scheduledCount += 1

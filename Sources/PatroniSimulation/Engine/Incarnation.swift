@@ -27,7 +27,7 @@ final class Incarnation {
     /// The DCS server that this agent uses.
     var link: DCSLink
     /// The agent's watch on the DCS.
-    var stream = SimulatedStream()
+    var watchStream = SimulatedStream()
     /// The timings that the agent's DCS client uses.
     var timings = DCSTimings()
     /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
@@ -46,7 +46,7 @@ final class Incarnation {
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
     /// The number of operator requests that this agent is executing.
-    var operatorJobs = 0
+    var operatorJobCount = 0
 
     init(number: Int, member: Int) {
         self.number = number
@@ -104,22 +104,22 @@ private struct TicketTable {
     private var free: [Int] = []
     private var issued = 0
 
-    private static let placeBits = 16
+    private static let slotBits = 16
 
-    private static func place(_ number: Int) -> Int { number & (1 << placeBits - 1) }
+    private static func slotIndex(_ number: Int) -> Int { number & (1 << slotBits - 1) }
 
     mutating func newNumber() -> Int {
         let place = free.popLast() ?? slots.count
         issued += 1
-        let number = issued << Self.placeBits | place
+        let number = issued << Self.slotBits | place
         if place < slots.count { slots[place].number = number } else { slots.append((number, nil)) }
         return number
     }
 
-    mutating func put(_ ticket: any AbandonableWait, _ number: Int) { slots[Self.place(number)].ticket = ticket }
+    mutating func put(_ ticket: any AbandonableWait, _ number: Int) { slots[Self.slotIndex(number)].ticket = ticket }
 
     mutating func take(_ number: Int) -> (any AbandonableWait)? {
-        let place = Self.place(number)
+        let place = Self.slotIndex(number)
         guard slots[place].number == number, let ticket = slots[place].ticket.take() else { return nil }
         free.append(place)
         return ticket

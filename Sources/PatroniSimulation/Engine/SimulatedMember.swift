@@ -11,7 +11,7 @@ struct SimulatedMember {
     var name: MemberName { Self.name(configuredAs) }
     let isSpare: Bool
     /// The number of times that the host has been rebooted.
-    var boots = 0
+    var rebootCount = 0
     /// Whether this member's requests to its peers reach members of another cluster.
     var reachesOtherCluster = false
     var clock: MemberClock
@@ -21,9 +21,9 @@ struct SimulatedMember {
     /// The promise not to follow an old leader, as stored in the data directory.
     var seal: Seal?
     /// Whether the cluster has had other members, as stored in the data directory.
-    var hasHadOthers = false
+    var hasHadOtherMembers = false
     /// The lease that the previous agent persisted for the next one.
-    var leaseNote: PersistedLease?
+    var persistedLease: PersistedLease?
     /// The number of active faults that make PostgreSQL reject the agent's credentials.
     var loginFaultCount = 0
     /// How long WAL replay takes before the next promotion completes.
@@ -97,12 +97,12 @@ struct MemberClock {
     /// Returns the earliest global time at which this clock shows at least `moment`.
     func global(_ moment: Moment) -> Moment {
         // Cap the value, because no history lasts longer than a day.
-        let wanted = min(moment.nanoseconds &- origin, 100_000_000_000_000)
-        var passed = wanted
-        while drift != 0, abs(wanted - (passed + passed * drift / 1_000_000)) > 1 {
-            passed += wanted - (passed + passed * drift / 1_000_000)
+        let desired = min(moment.nanoseconds &- origin, 100_000_000_000_000)
+        var passed = desired
+        while drift != 0, abs(desired - (passed + passed * drift / 1_000_000)) > 1 {
+            passed += desired - (passed + passed * drift / 1_000_000)
         }
-        while passed + passed * drift / 1_000_000 < wanted { passed += 1 }
+        while passed + passed * drift / 1_000_000 < desired { passed += 1 }
         return Moment(nanoseconds: Self.start + passed)
     }
 

@@ -2,33 +2,33 @@
 
 struct Statistics {
     var histories = 0
-    var simulated: Duration = .zero
+    var simulatedTime: Duration = .zero
     var cycles = 0
     var events = 0
-    var jobs = 0
+    var executorJobs = 0
     var faults = 0
     var commands = 0
-    var halts = 0
-    var copies = 0
+    var agentHalts = 0
+    var baseBackups = 0
     var fencings = 0
     var promotions = 0
-    var hash: UInt64 = 0
+    var traceHash: UInt64 = 0
     /// The longest time from the end of all faults until the cluster had a leader that all other members followed.
     var longestRecovery: Duration = .zero
 
     mutating func add(_ other: Statistics) {
         histories += other.histories
-        simulated += other.simulated
+        simulatedTime += other.simulatedTime
         cycles += other.cycles
         events += other.events
-        jobs += other.jobs
+        executorJobs += other.executorJobs
         faults += other.faults
         commands += other.commands
-        halts += other.halts
-        copies += other.copies
+        agentHalts += other.agentHalts
+        baseBackups += other.baseBackups
         fencings += other.fencings
         promotions += other.promotions
-        hash ^= other.hash
+        traceHash ^= other.traceHash
         longestRecovery = max(longestRecovery, other.longestRecovery)
     }
 }

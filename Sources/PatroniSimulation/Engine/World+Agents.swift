@@ -20,8 +20,8 @@ extension World {
         let settings = keeper.cluster
         let time = SimulatedTime(world: self, incarnationID: incarnation.number)
         let first = StatusSnapshot(
-            name: members[index].name, scope: "model", version: "0", serverSeen: time.now, settings: settings,
-            nextCycle: time.now + settings.loopWait)
+            name: members[index].name, scope: "model", patroniVersion: "0", serverObservedAt: time.now, settings: settings,
+            nextCycleDueAt: time.now + settings.loopWait)
         let dcs = makeDCS(incarnation, DCSTimings(settings))
         let server = SimulatedServer(world: self, incarnationID: incarnation.number)
         var ports = AgentPorts(
@@ -32,7 +32,7 @@ extension World {
         ports.witness = SimulatedAgentObserver(world: self, incarnationID: incarnation.number)
         ports.rules = plan.rules
         ports.instance = AgentInstance(
-            id: "\(incarnation.number)", origin: "\(index).\(members[index].boots)", since: time.wallTime)
+            id: "\(incarnation.number)", origin: "\(index).\(members[index].rebootCount)", orderingTime: time.wallTime)
         ports.leaseGuard = SimulatedGuard(world: self, incarnationID: incarnation.number)
         if let spoil = plan.injectedBug {
             ports.dcs = FaultyDCS(inner: dcs, world: self, incarnationID: incarnation.number, bug: spoil)
@@ -55,7 +55,7 @@ extension World {
         guard !incarnation.isDead else { return }
         trace.record(now, .member(incarnation.member), "agent ended")
         trace.log(now, .member(incarnation.member), "the agent has ended: \(end.traceText)")
-        if case .halted = end { statistics.halts += 1 }
+        if case .halted = end { statistics.agentHalts += 1 }
         incarnation.die(at: localTime(of: incarnation))
         members[incarnation.member].incarnation = nil
         // The service manager restarts the agent, unless the operator has stopped it.

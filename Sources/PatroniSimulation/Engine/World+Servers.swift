@@ -3,18 +3,18 @@
 import PatroniClusterModel
 
 extension World {
-    func startTime(afterCrash isCrashed: Bool) -> Duration {
+    func randomStartDuration(afterCrash isCrashed: Bool) -> Duration {
         // One crash recovery in ten takes a long time.
         if isCrashed, random.chance(10) { return random.duration(.seconds(10)...(.seconds(60))) }
         return random.duration(.milliseconds(100)...(isCrashed ? .seconds(4) : .seconds(1)))
     }
 
-    func stopTime() -> Duration {
+    func randomStopDuration() -> Duration {
         random.chance(10)
             ? random.duration(.seconds(2)...(.seconds(20))) : random.duration(.milliseconds(20)...(.seconds(1)))
     }
 
-    func promotionTime() -> Duration {
+    func randomPromotionDuration() -> Duration {
         random.chance(8)
             ? random.duration(.seconds(2)...(.seconds(15))) : random.duration(.milliseconds(30)...(.milliseconds(500)))
     }
@@ -47,9 +47,9 @@ extension World {
     // MARK: Base backups
 
     /// Starts a base backup and returns its ID. pg_basebackup is a separate process, so it continues if the agent dies.
-    func beginCopy(_ member: Int, from source: ServerID) -> Int {
-        statistics.copies += 1
-        let number = statistics.copies
+    func beginBaseBackup(_ member: Int, from source: ServerID) -> Int {
+        statistics.baseBackups += 1
+        let number = statistics.baseBackups
         members[member].baseBackupID = number
         members[member].baseBackupOwner = members[member].incarnation?.number
         after(random.duration(.seconds(1)...(.seconds(12)))) {

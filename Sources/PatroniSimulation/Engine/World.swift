@@ -18,7 +18,7 @@ final class World: @unchecked Sendable {
     let plan: HistoryPlan
     let configurations: SimulatedConfigurationCache
     /// When the next DCS session expires, or nil if no alarm is set.
-    var nextExpiry: Moment?
+    var nextSessionExpiry: Moment?
     private(set) var now = Moment(nanoseconds: 1_000_000_000_000)
     var events = EventQueue()
     var trace = Trace()
@@ -78,7 +78,7 @@ final class World: @unchecked Sendable {
         let end = plan.end(from: startMoment)
         while takeStep(by: end) {}
         if violation == nil { checks.checkFinalState(self) }
-        statistics.simulated = now - startMoment
+        statistics.simulatedTime = now - startMoment
         for incarnation in incarnations where !incarnation.isDead { kill(incarnation) }
         drain()
         for incarnation in incarnations { incarnation.releaseAgent() }
@@ -87,12 +87,12 @@ final class World: @unchecked Sendable {
         dcsFaults.bufferedRequests = []
         statusReplyHandlers = [:]
         failsafeReplyHandlers = [:]
-        statistics.hash = trace.hash
+        statistics.traceHash = trace.hash
     }
 
     /// Processes the next event and all of its immediate effects. Returns false if there is no event before `end`.
     func takeStep(by end: Moment) -> Bool {
-        guard violation == nil, !isOver, let next = events.next, next <= end, let event = events.popFirst() else {
+        guard violation == nil, !isOver, let next = events.nextEventTime, next <= end, let event = events.popFirst() else {
             return false
         }
         now = event.at
@@ -109,19 +109,19 @@ final class World: @unchecked Sendable {
     }
 
     private func drain() {
-        statistics.jobs += csimulation_run()
+        statistics.executorJobs += csimulation_run()
         while !deadAgentTasks.isEmpty {
             let waiting = deadAgentTasks
             deadAgentTasks = []
             for ghost in waiting { ghost.resume() }
-            statistics.jobs += csimulation_run()
+            statistics.executorJobs += csimulation_run()
         }
     }
 
     func after(_ delay: Duration, _ action: @escaping () -> Void) { events.add(at: now + delay, action) }
     func at(_ moment: Moment, _ action: @escaping () -> Void) { events.add(at: max(now, moment), action) }
 
-    func violate(_ invariant: Invariant, _ explanation: String) {
+    func recordViolation(_ invariant: Invariant, _ explanation: String) {
         guard violation == nil else { return }
         violation = Violation(seed: plan.seed, at: now - startMoment, invariant: invariant, explanation: explanation)
         trace.log(now, .world, "VIOLATION of invariant \(invariant.rawValue): \(explanation)")
@@ -219,17 +219,17 @@ final class World: @unchecked Sendable {
 
 /// An event that can trigger a fault.
 enum TriggerEvent: Hashable {
-    case renewed(Int)
-    case acquired(Int)
+    case leaderLockRenewed(Int)
+    case leaderLockAcquired(Int)
     case promotionSignalled(Int)
     case promoted(Int)
-    case released(Int)
+    case leaderLockReleased(Int)
     case stopRequested(Int)
     case syncWritten(Int)
     /// A write that adds a name to `/sync` has reached the DCS.
-    case syncGrown(Int)
-    case namesSet(Int)
+    case syncStandbyAdded(Int)
+    case standbyNamesSet(Int)
     /// Commits wait for fewer or different synchronous standbys than before.
-    case namesLoosened(Int)
-    case started(Int)
+    case standbyNamesLoosened(Int)
+    case serverStarted(Int)
 }

@@ -50,7 +50,7 @@ extension Fault {
         case .nodeCrash(let role): .nodeCrash(member(role))
         case .nodeFreeze(let role): .nodeFreeze(member(role))
         case .isolation(let role): .isolation(member(role))
-        case .oneWay(let from, let to): .oneWay(from: member(from), to: member(to))
+        case .oneWayPartition(let from, let to): .oneWayPartition(from: member(from), to: member(to))
         case .dcsPartition(let role): .dcsPartition(member(role))
         case .noResponsesFromDCS(let role): .noResponsesFromDCS(member(role))
         case .peerPartition(let role): .peerPartition(member(role))
@@ -73,17 +73,17 @@ extension Fault {
 extension TriggerEvent {
     fileprivate func resolvingRoles(_ member: (Int) -> Int) -> TriggerEvent {
         switch self {
-        case .renewed(let role): .renewed(member(role))
-        case .acquired(let role): .acquired(member(role))
+        case .leaderLockRenewed(let role): .leaderLockRenewed(member(role))
+        case .leaderLockAcquired(let role): .leaderLockAcquired(member(role))
         case .promotionSignalled(let role): .promotionSignalled(member(role))
         case .promoted(let role): .promoted(member(role))
-        case .released(let role): .released(member(role))
+        case .leaderLockReleased(let role): .leaderLockReleased(member(role))
         case .stopRequested(let role): .stopRequested(member(role))
         case .syncWritten(let role): .syncWritten(member(role))
-        case .syncGrown(let role): .syncGrown(member(role))
-        case .namesSet(let role): .namesSet(member(role))
-        case .namesLoosened(let role): .namesLoosened(member(role))
-        case .started(let role): .started(member(role))
+        case .syncStandbyAdded(let role): .syncStandbyAdded(member(role))
+        case .standbyNamesSet(let role): .standbyNamesSet(member(role))
+        case .standbyNamesLoosened(let role): .standbyNamesLoosened(member(role))
+        case .serverStarted(let role): .serverStarted(member(role))
         }
     }
 }
@@ -96,7 +96,7 @@ extension FaultChain {
         let links =
             isSynchronous && source.chance(80)
             ? drawSynchronous(&source)
-            : dynamic["failsafe_mode"] != nil && source.chance(80) ? drawFailsafe(&source) : drawAny(&source)
+            : dynamic["failsafe_mode"] != nil && source.chance(80) ? drawFailsafe(&source) : drawForAnyMode(&source)
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
 
@@ -104,14 +104,14 @@ extension FaultChain {
         source.pick([.dcsPartition(role), .noResponsesFromDCS(role), .isolation(role), .nodeCrash(role), .nodeFreeze(role)])
     }
 
-    private static func drawAny(_ source: inout RandomSource) -> [Link] {
+    private static func drawForAnyMode(_ source: inout RandomSource) -> [Link] {
         switch source.below(3) {
         case 0:
             // The primary's PostgreSQL freezes, and there is no other fault.
             return [Link(.serverFreeze(0), for: source.duration(.seconds(60)...(.seconds(200))))]
         case 1:
             // The next leader fails immediately after taking over.
-            let moment: TriggerEvent = source.pick([.acquired(1), .promotionSignalled(1), .promoted(1)])
+            let moment: TriggerEvent = source.pick([.leaderLockAcquired(1), .promotionSignalled(1), .promoted(1)])
             return [
                 Link(unreachabilityFault(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
                 Link(
@@ -127,7 +127,7 @@ extension FaultChain {
         [
             Link(.serverCrash(0), for: .seconds(1)),
             Link(
-                wait: .until(.started(0), source.duration(.zero...(.seconds(2)))), fault: unreachabilityFault(&source, 0),
+                wait: .until(.serverStarted(0), source.duration(.zero...(.seconds(2)))), fault: unreachabilityFault(&source, 0),
                 duration: source.duration(.seconds(30)...(.seconds(100)))),
         ]
     }
@@ -141,7 +141,7 @@ extension FaultChain {
             // standby.
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
-                Link(wait: .until(.namesLoosened(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
+                Link(wait: .until(.standbyNamesLoosened(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
             ]
         case 1:
             // The primary chooses a synchronous standby that no longer receives WAL.
@@ -151,7 +151,7 @@ extension FaultChain {
                     .nodeCrash(1), after: source.duration(.seconds(2)...(.seconds(20))),
                     for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.syncGrown(0), source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 0),
+                    wait: .until(.syncStandbyAdded(0), source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
         case 2: return drawCrashAndRestart(&source)
@@ -160,12 +160,12 @@ extension FaultChain {
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.namesSet(0), .zero),
+                    wait: .until(.standbyNamesSet(0), .zero),
                     fault: .delayedWrites(0, source.duration(.seconds(5)...(.seconds(25)))), duration: .seconds(3)),
                 Link(
                     .nodeCrash(2), after: source.duration(.milliseconds(200)...(.seconds(4))),
                     for: source.duration(.seconds(30)...(.seconds(80)))),
-                Link(wait: .until(.syncGrown(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
+                Link(wait: .until(.syncStandbyAdded(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
             ]
         }
     }
@@ -177,7 +177,7 @@ extension FaultChain {
             source.chance(50)
             ? [
                 // One replica is lagging when the primary's host fails.
-                Link(.oneWay(from: 0, to: source.pick([1, 2])), for: source.duration(.seconds(2)...(.seconds(8)))),
+                Link(.oneWayPartition(from: 0, to: source.pick([1, 2])), for: source.duration(.seconds(2)...(.seconds(8)))),
                 Link(.nodeCrash(0), after: source.duration(.milliseconds(200)...(.seconds(3))), for: long),
             ]
             : [
@@ -221,7 +221,7 @@ extension FaultChain {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))
         let second: Fault = source.pick([
-            .peerPartition(0), .peerPartition(1), .oneWay(from: 0, to: 1), .oneWay(from: 1, to: 0), .agentFreeze(0),
+            .peerPartition(0), .peerPartition(1), .oneWayPartition(from: 0, to: 1), .oneWayPartition(from: 1, to: 0), .agentFreeze(0),
             .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .isolation(0),
         ])
         return [

@@ -13,7 +13,7 @@ extension Fault {
         case .nodeCrash(let member): "crash of \(name(member))'s machine"
         case .nodeFreeze(let member): "\(name(member))'s machine stands still"
         case .isolation(let member): "\(name(member)) is cut off from everybody"
-        case .oneWay(let from, let to): "nothing arrives from \(name(from)) at \(name(to))"
+        case .oneWayPartition(let from, let to): "nothing arrives from \(name(from)) at \(name(to))"
         case .dcsPartition(let member): "\(name(member)) is cut off from the store"
         case .noResponsesFromDCS(let member): "no answer of the store arrives at \(name(member))"
         case .peerPartition(let member): "\(name(member)) is cut off from the other members"

@@ -5,12 +5,12 @@ import PatroniSupport
 extension HistoryPlan {
     init(seed: UInt64, mode: HistoryMode = .mixed) {
         var source = RandomSource(seed: seed &* 0x2545_F491_4F6C_DD1D &+ 17)
-        let count = Self.drawCount(&source)
+        let count = Self.drawMemberCount(&source)
         self.seed = seed
-        let theme = [.mixed, .brief, .incidents].contains(mode) ? Self.drawTheme(&source) : mode
+        let theme = [.mixed, .brief, .incidents].contains(mode) ? Self.drawMode(&source) : mode
         self.mode = theme
         members = (0..<count).map { Self.drawMember(&source, $0) }
-        dynamic = Self.drawSettings(&source, theme)
+        dynamicConfiguration = Self.drawSettings(&source, theme)
         hasFencer = source.chance(50)
         let isBrief = mode == .brief || mode == .incidents
         let busy = source.duration(isBrief ? .seconds(80)...(.seconds(200)) : .seconds(240)...(.seconds(420)))
@@ -28,12 +28,12 @@ extension HistoryPlan {
         startsTogether = chains.chance(25)
         // Use a separate random source, so that older seeds keep their faults.
         var sealing = RandomSource(seed: seed &+ 0x6C62_272E_07BB_0142)
-        if dynamic["synchronous_mode"] != nil, sealing.chance(40), theme != .sealing {
-            dynamic["sealed_failover"] = false
+        if dynamicConfiguration["synchronous_mode"] != nil, sealing.chance(40), theme != .sealing {
+            dynamicConfiguration["sealed_failover"] = false
         }
         if theme == .calm { return }
-        chain = FaultChain.draw(&chains, dynamic, busy: busy)
-        if dynamic["synchronous_mode"] != nil, dynamic["sealed_failover"] == nil, sealing.chance(40) {
+        chain = FaultChain.draw(&chains, dynamicConfiguration, busy: busy)
+        if dynamicConfiguration["synchronous_mode"] != nil, dynamicConfiguration["sealed_failover"] == nil, sealing.chance(40) {
             chain = FaultChain.drawSealing(&sealing, busy: busy)
         }
         if theme == .sealing, sealing.chance(70) { chain = FaultChain.drawOneWayPartition(&sealing, busy: busy) }
@@ -55,7 +55,7 @@ extension HistoryPlan {
             return
         }
         drawSites(isRequired: theme == .standby, busy: busy)
-        if theme == .successors || mode == .brief && seed >= Self.firstWithSuccessors {
+        if theme == .successors || mode == .brief && seed >= Self.firstSeedWithSuccessors {
             drawSuccessors(isRequired: theme == .successors, busy: busy)
         }
     }
@@ -69,7 +69,7 @@ extension HistoryPlan {
         dcsChain = FaultChain.drawHungServer(&source, busy: busy)
     }
 
-    private static func drawCount(_ source: inout RandomSource) -> Int {
+    private static func drawMemberCount(_ source: inout RandomSource) -> Int {
         switch source.below(10) {
         case 0: 2
         case 1: 4
@@ -78,7 +78,7 @@ extension HistoryPlan {
         }
     }
 
-    private static func drawTheme(_ source: inout RandomSource) -> HistoryMode {
+    private static func drawMode(_ source: inout RandomSource) -> HistoryMode {
         switch source.below(100) {
         case ..<25: .asynchronous
         case ..<50: .synchronous
@@ -135,7 +135,7 @@ extension HistoryPlan {
         return values
     }
 
-    private static func drawLength(_ source: inout RandomSource) -> Duration {
+    private static func drawFaultDuration(_ source: inout RandomSource) -> Duration {
         switch source.below(10) {
         case ..<3: source.duration(.milliseconds(50)...(.seconds(5)))
         case ..<8: source.duration(.seconds(5)...(.seconds(45)))
@@ -147,20 +147,20 @@ extension HistoryPlan {
         _ source: inout RandomSource, _ count: Int, busy: Duration, ends: Duration
     ) -> PlannedFault {
         let start = source.duration(.seconds(source.chance(10) ? 1 : 30)...busy)
-        let lasts = min(drawLength(&source), ends - start)
-        let fault = drawKind(&source, count)
+        let lasts = min(drawFaultDuration(&source), ends - start)
+        let fault = drawFaultKind(&source, count)
         var planned = PlannedFault(fault: fault, start: start, duration: lasts)
         if source.chance(45) {
             let member = source.below(count)
             planned.trigger = source.pick([
-                .renewed(member), .acquired(member), .promotionSignalled(member), .promoted(member), .released(member),
-                .stopRequested(member), .syncWritten(member), .namesSet(member),
+                .leaderLockRenewed(member), .leaderLockAcquired(member), .promotionSignalled(member), .promoted(member), .leaderLockReleased(member),
+                .stopRequested(member), .syncWritten(member), .standbyNamesSet(member),
             ])
         }
         return planned
     }
 
-    private static func drawKind(_ source: inout RandomSource, _ count: Int) -> Fault {
+    private static func drawFaultKind(_ source: inout RandomSource, _ count: Int) -> Fault {
         let member = source.below(count)
         let other = (member + 1 + source.below(count - 1)) % count
         switch source.below(20) {
@@ -171,7 +171,7 @@ extension HistoryPlan {
         case 5, 6: return .nodeCrash(member)
         case 7: return .nodeFreeze(member)
         case 8, 9: return .isolation(member)
-        case 10: return .oneWay(from: member, to: other)
+        case 10: return .oneWayPartition(from: member, to: other)
         case 11, 12: return .dcsPartition(member)
         case 13: return .noResponsesFromDCS(member)
         case 14: return .peerPartition(member)
@@ -202,11 +202,11 @@ extension HistoryPlan {
                 source.pick([
                     [:], ["nofailover": true], ["nosync": true], ["failover_priority": 3], ["sync_priority": 4],
                 ]))
-        default: return .configure(drawChange(&source))
+        default: return .configure(drawConfigurationChange(&source))
         }
     }
 
-    private static func drawChange(_ source: inout RandomSource) -> JSONObject {
+    private static func drawConfigurationChange(_ source: inout RandomSource) -> JSONObject {
         source.pick([
             ["ttl": 20], ["ttl": 40], ["loop_wait": 5], ["loop_wait": 10], ["maximum_lag_on_failover": 10_000],
             ["synchronous_mode": true], ["synchronous_mode": false], ["synchronous_mode_strict": true],

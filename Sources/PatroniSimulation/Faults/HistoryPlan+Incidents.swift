@@ -32,8 +32,8 @@ extension HistoryPlan {
 
     private mutating func drawReusedAddresses(_ source: inout RandomSource) -> [Link] {
         switch source.below(3) {
-        case 0: (dynamic["sealed_failover"], hasFencer) = ("always", true)
-        case 1: dynamic["failsafe_mode"] = true
+        case 0: (dynamicConfiguration["sealed_failover"], hasFencer) = ("always", true)
+        case 1: dynamicConfiguration["failsafe_mode"] = true
         default: break
         }
         return [Link(.reusedAddresses(0), for: source.duration(.seconds(20)...(.seconds(90))))]
@@ -53,11 +53,11 @@ extension HistoryPlan {
 
     /// One voter has the last commits and has replayed little. The other one lacks them and has replayed more.
     private mutating func drawUnreplayedWAL(_ source: inout RandomSource) -> [Link] {
-        (dynamic["synchronous_mode"], isIdle) = ("quorum", false)
+        (dynamicConfiguration["synchronous_mode"], isIdle) = ("quorum", false)
         let long = source.duration(.seconds(50)...(.seconds(100)))
         return [
             Link(.stalledReplay(1), for: long),
-            Link(.oneWay(from: 0, to: 2), after: .seconds(5), for: long),
+            Link(.oneWayPartition(from: 0, to: 2), after: .seconds(5), for: long),
             Link(.nodeCrash(0), after: source.duration(.milliseconds(100)...(.seconds(1))), for: long),
             Link(source.pick([.serverCrash(1), .nodeCrash(1)]), for: .seconds(1)),
         ]

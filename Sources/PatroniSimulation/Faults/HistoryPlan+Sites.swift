@@ -12,10 +12,10 @@ extension HistoryPlan {
         guard isRequired || source.chance(8) else { return }
         hasRemote = true
         // In a standby cluster only pg_rewind can recover a diverged member, because its data is never removed.
-        dynamic.apply(patch: ["postgresql": ["use_pg_rewind": true]])
+        dynamicConfiguration.apply(patch: ["postgresql": ["use_pg_rewind": true]])
         if mode == .standby { drawReplication(&source) }
         var isStandby = source.chance(60)
-        if isStandby { dynamic["standby_cluster"] = .object(RemoteSite.section) }
+        if isStandby { dynamicConfiguration["standby_cluster"] = .object(RemoteSite.standbyClusterSection) }
         var at = source.duration(.seconds(50)...(.seconds(150)))
         while at < busy {
             commands.append(
@@ -36,9 +36,9 @@ extension HistoryPlan {
     /// Synchronous replication takes effect again as soon as the cluster is independent.
     private mutating func drawReplication(_ source: inout RandomSource) {
         switch source.below(10) {
-        case ..<3: dynamic["synchronous_mode"] = true
-        case ..<5: dynamic["synchronous_mode"] = "quorum"
-        case 5: dynamic["failsafe_mode"] = true
+        case ..<3: dynamicConfiguration["synchronous_mode"] = true
+        case ..<5: dynamicConfiguration["synchronous_mode"] = "quorum"
+        case 5: dynamicConfiguration["failsafe_mode"] = true
         default: break
         }
     }

@@ -4,19 +4,19 @@ import PatroniSupport
 
 extension HistoryPlan {
     /// Brief histories with lower seeds do not get this setting, because some of them are regression seeds.
-    static let firstWithSuccessors: UInt64 = 10_000_000
+    static let firstSeedWithSuccessors: UInt64 = 10_000_000
 
     /// Applies the setting to half of the histories, from a separate random source. Synchronous ones get it too,
     /// because operators can switch the mode.
     mutating func drawSuccessors(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5BE0_CD19_137E_2179)
-        guard isRequired || dynamic["sealed_failover"] == nil && source.chance(50) else { return }
-        dynamic["sealed_failover"] = "always"
-        if source.chance(40) { dynamic["sealed_failover_silence"] = source.pick([2, 2, 3, 10]) }
+        guard isRequired || dynamicConfiguration["sealed_failover"] == nil && source.chance(50) else { return }
+        dynamicConfiguration["sealed_failover"] = "always"
+        if source.chance(40) { dynamicConfiguration["sealed_failover_silence"] = source.pick([2, 2, 3, 10]) }
         if source.chance(80) { hasFencer = true }
-        if source.chance(25) { dynamic["maximum_lag_on_failover"] = 10_000 }
+        if source.chance(25) { dynamicConfiguration["maximum_lag_on_failover"] = 10_000 }
         if source.chance(isRequired ? 70 : 30) {
-            let silence = dynamic["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
+            let silence = dynamicConfiguration["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
             chain = FaultChain.drawSuccession(&source, silence: silence, busy: busy)
         }
         for _ in 0..<source.below(3) {
@@ -74,7 +74,7 @@ extension FaultChain {
             default:
                 [
                     Link(.dcsPartition(0), for: source.duration(.seconds(2)...(.seconds(15)))),
-                    Link(.oneWay(from: 0, to: 1), for: long), Link(.peerPartition(1), for: long),
+                    Link(.oneWayPartition(from: 0, to: 1), for: long), Link(.peerPartition(1), for: long),
                 ]
             }
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)

@@ -16,7 +16,7 @@ struct HistoryPlan {
     var mode: HistoryMode
     var members: [MemberPlan]
     /// The initial dynamic configuration (`bootstrap.dcs`).
-    var dynamic: JSONObject
+    var dynamicConfiguration: JSONObject
     /// Whether a separate process kills the postmaster at the lease's safe deadline.
     var hasFencer: Bool
     var faults: [PlannedFault]
@@ -105,7 +105,7 @@ enum Fault: Hashable {
     case nodeCrash(Int)
     case nodeFreeze(Int)
     case isolation(Int)
-    case oneWay(from: Int, to: Int)
+    case oneWayPartition(from: Int, to: Int)
     case dcsPartition(Int)
     /// The member's requests reach the DCS, but the responses are lost.
     case noResponsesFromDCS(Int)

@@ -36,7 +36,7 @@ extension SimulatedMember {
     /// The lease file is not copied, because it is valid for one boot of one host only.
     fileprivate mutating func copyDisk(of original: SimulatedMember) {
         (configuredAs, tags, seal) = (original.index, original.tags, original.seal)
-        (savedConfiguration, hasHadOthers) = (original.savedConfiguration, original.hasHadOthers)
+        (savedConfiguration, hasHadOtherMembers) = (original.savedConfiguration, original.hasHadOtherMembers)
         isAgentEnabled = true
     }
 }

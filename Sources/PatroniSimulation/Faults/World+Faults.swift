@@ -42,26 +42,26 @@ extension World {
 
     private func set(_ fault: Fault, isOn: Bool) {
         switch fault {
-        case .agentCrash(let member): setDown(member, isOn)
-        case .agentFreeze(let member): setFrozen(member, isOn)
+        case .agentCrash(let member): setAgentDown(member, isOn)
+        case .agentFreeze(let member): setAgentFrozen(member, isOn)
         case .serverCrash(let member): if isOn { killServer(member) }
         case .serverFreeze(let member): setProcessesFrozen(member, isOn)
         case .nodeCrash(let member):
             if isOn { crashNode(member) }
-            setDown(member, isOn)
+            setAgentDown(member, isOn)
             setUnreachable(member, isOn)
         case .nodeFreeze(let member):
             if !isOn { wakeFencer(member) }
-            setFrozen(member, isOn)
+            setAgentFrozen(member, isOn)
             setServerFrozen(member, isOn)
         case .isolation(let member): setUnreachable(member, isOn)
-        case .oneWay(let from, let to): setBlocked([(.member(from), .member(to))], isOn)
+        case .oneWayPartition(let from, let to): setBlocked([(.member(from), .member(to))], isOn)
         case .dcsPartition(let member): setBlocked(dcsLinks(member), isOn)
         case .noResponsesFromDCS(let member): setBlocked([(.dcs, .member(member))], isOn)
         case .peerPartition(let member): setBlocked(peerLinks(member), isOn)
         case .noMessagesFromPeers(let member):
             setBlocked(peerLinks(member).filter { $0.1 == .member(member) }, isOn)
-        case .slowNetwork(let member, let extra): setSlow(member, isOn ? extra : .zero - extra)
+        case .slowNetwork(let member, let extra): addNetworkDelay(member, isOn ? extra : .zero - extra)
         case .lostRequests(let member, let percent): dcsFaults.lostRequests[member] = isOn ? percent : nil
         case .lostResponses(let member, let percent): dcsFaults.lostResponses[member] = isOn ? percent : nil
         case .delayedWrites(let member, let extra): dcsFaults.delayedWrites[member] = isOn ? extra : nil
@@ -86,7 +86,7 @@ extension World {
 
     // MARK: Hosts
 
-    private func setDown(_ member: Int, _ isOn: Bool) {
+    private func setAgentDown(_ member: Int, _ isOn: Bool) {
         members[member].agentDownCount += isOn ? 1 : -1
         if isOn, let incarnation = members[member].incarnation {
             kill(incarnation)
@@ -95,7 +95,7 @@ extension World {
         }
     }
 
-    private func setFrozen(_ member: Int, _ isOn: Bool) {
+    private func setAgentFrozen(_ member: Int, _ isOn: Bool) {
         members[member].agentFreezeCount += isOn ? 1 : -1
         guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
         if members[member].agentFreezeCount > 0 { incarnation.isFrozen = true } else { incarnation.thaw() }
@@ -142,7 +142,7 @@ extension World {
     }
 
     private func crashNode(_ member: Int) {
-        members[member].boots += 1
+        members[member].rebootCount += 1
         killServer(member)
         // The base backup dies with the host, and the operator removes the incomplete copy.
         if members[member].baseBackupID != nil {
@@ -173,7 +173,7 @@ extension World {
         if !isOn { resumeWatches() }
     }
 
-    private func setSlow(_ member: Int, _ extra: Duration) {
+    private func addNetworkDelay(_ member: Int, _ extra: Duration) {
         for (from, to) in peerLinks(member) + dcsLinks(member) {
             network.slow(from, to, by: extra)
             applyLink(from, to)
@@ -200,7 +200,7 @@ extension World {
     func setOutage(_ isOn: Bool, _ isForgiving: Bool) {
         dcsFaults.outages += isOn ? 1 : -1
         guard !isOn, !dcsFaults.isDown else {
-            for member in members { member.incarnation?.stream.isStuck = true }
+            for member in members { member.incarnation?.watchStream.isStuck = true }
             return
         }
         let held = dcsFaults.bufferedRequests
@@ -230,7 +230,7 @@ extension World {
         // The delay is needed because an outage that ends at the same time might be processed after this event.
         after(.milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
         // After this delay, agents that have just returned have written their state to the DCS.
-        after(.seconds(20)) { self.removeAbandonedClaim() }
+        after(.seconds(20)) { self.removeAbandonedInitializeKey() }
         checks.beginConvergenceChecks(self)
     }
 }

@@ -49,27 +49,27 @@ extension World {
 
     private func restart(_ member: Int) {
         guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else { return }
-        incarnation.operatorJobs += 1
+        incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.restart(RestartRequest())
-            self.incarnations[number].operatorJobs -= 1
+            self.incarnations[number].operatorJobCount -= 1
         }
     }
 
     private func reinitialize(_ member: Int, force: Bool) {
         guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else { return }
-        incarnation.operatorJobs += 1
+        incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)
             // The base backup continues after the request returns. Jobs that the agent starts by itself are subject to
             // the usual checks.
-            self.incarnations[number].operatorJobs -= 1
+            self.incarnations[number].operatorJobCount -= 1
         }
     }
 
     /// Removes the bootstrap claim of a member that died while bootstrapping. As in Patroni, the other members cannot
     /// tell whether it is still working, so the operator runs `patronictl remove`.
-    func removeAbandonedClaim() {
+    func removeAbandonedInitializeKey() {
         guard dcs.cluster.initialize == .inProgress, !dcsFaults.isDown,
             !dcs.cluster.members.contains(where: { $0.state == .initializing }),
             members.allSatisfy({ $0.baseBackupID == nil && fleet.directory(of: ServerID($0.index)) == .empty })

@@ -9,10 +9,10 @@ import PatroniSupport
 struct RemoteSite {
     static let name: MemberName = "remote"
     /// The `standby_cluster` section as written by `demote-cluster --host remote`.
-    static let section: JSONObject = ["host": .string(name.text), "port": 5432]
+    static let standbyClusterSection: JSONObject = ["host": .string(name.text), "port": 5432]
     /// The section as written by `demote-cluster --restore-command false`, which simulates an archive that is always
     /// empty.
-    static let archive: JSONObject = ["restore_command": "false"]
+    static let archiveOnlySection: JSONObject = ["restore_command": "false"]
 
     enum SiteRole {
         case primary
@@ -28,8 +28,8 @@ extension World {
     var remote: ServerID? { plan.hasRemote ? ServerID(members.count) : nil }
 
     /// The `standby_cluster` section of the dynamic configuration, or nil if the cluster is independent.
-    var standbyCluster: RemoteSource? {
-        (dcs.cluster.configuration?.values["standby_cluster"]?.object).flatMap { RemoteSource($0) }
+    var standbyCluster: StandbyClusterSource? {
+        (dcs.cluster.configuration?.values["standby_cluster"]?.object).flatMap { StandbyClusterSource($0) }
     }
 
     func remoteLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
@@ -53,7 +53,7 @@ extension World {
     /// The server that takes over from this cluster first becomes its replica.
     func demoteCluster(toRemote: Bool) {
         guard standbyCluster == nil else { return }
-        guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archive)]) }
+        guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archiveOnlySection)]) }
         guard let remote, site.role == .primary, let leader = leadingPrimary else { return }
         fleet.kill(remote, at: now)
         do throws(ModelFailure) {
@@ -82,7 +82,7 @@ extension World {
             if let leader = self.leadingPrimary, self.standbyCluster == nil {
                 self.fleet.follow(leader, on: remote, at: self.now)
                 if self.isStreaming(remote) {
-                    self.patchConfiguration(["standby_cluster": .object(RemoteSite.section)])
+                    self.patchConfiguration(["standby_cluster": .object(RemoteSite.standbyClusterSection)])
                 }
             } else if self.standbyCluster != nil, self.isDemoted {
                 return self.promoteRemote(remote)
@@ -105,9 +105,9 @@ extension World {
         site.role = .primary
         trace.record(now, .operatorCommand, "remote leads")
         trace.log(now, .operatorCommand, "the other site is promoted")
-        let claim = TimelineClaim(own: fleet[remote].newestTimeline, in: nil, wasStandbyCluster: true)
+        let claim = TimelineClaim(currentTimeline: fleet[remote].newestTimeline, in: nil, wasStandbyCluster: true)
         do throws(ModelFailure) {
-            try fleet.promote(remote, to: claim.new, takes: .milliseconds(200), at: now)
+            try fleet.promote(remote, to: claim.newTimeline, takes: .milliseconds(200), at: now)
         } catch {
             trace.log(now, .operatorCommand, "the other site can't be promoted: \(error)")
         }

@@ -23,17 +23,17 @@ extension World {
             return
         }
         guard activeFaults == 0, InvariantChecker.healthProblem(self) == nil, dcs.cluster.failover == nil,
-            members.allSatisfy({ !$0.wasPaused && $0.incarnation?.operatorJobs == 0 && $0.incarnation?.isShutdownRequested == false })
+            members.allSatisfy({ !$0.wasPaused && $0.incarnation?.operatorJobCount == 0 && $0.incarnation?.isShutdownRequested == false })
         else { return after(.seconds(5)) { self.restoreDCS(restore) } }
-        let before = disturbances
+        let before = faultAndCommandCount
         setOutage(true, true)
         after(restore.outage) {
-            if self.disturbances == before { self.replaceDCS(with: restore.isEmpty ? ModelDCS() : backup, restore) }
+            if self.faultAndCommandCount == before { self.replaceDCS(with: restore.isEmpty ? ModelDCS() : backup, restore) }
             self.setOutage(false, true)
         }
     }
 
-    private var disturbances: Int { statistics.faults + statistics.commands }
+    private var faultAndCommandCount: Int { statistics.faults + statistics.commands }
 
     private func replaceDCS(with backup: ModelDCS, _ restore: DCSRestore) {
         trace.log(now, .fault, restore.isEmpty ? "the DCS is re-created empty" : "the DCS is restored from its backup")
@@ -42,7 +42,7 @@ extension World {
         checks.dcsWasRestored()
         guard let delay = restore.leaderFailsAfter else { return }
         let links = [
-            FaultChain.Link(.oneWay(from: 0, to: 1), for: .seconds(40)),
+            FaultChain.Link(.oneWayPartition(from: 0, to: 1), for: .seconds(40)),
             FaultChain.Link(.nodeCrash(0), after: .milliseconds(500), for: .seconds(90)),
         ]
         after(delay) { self.begin(FaultChain(start: .zero, links: links)) }
@@ -51,14 +51,14 @@ extension World {
     /// Invariant 11: a restore of the DCS does not demote a healthy primary.
     private func expectPrimaryToStay() {
         guard let name = dcs.cluster.leaderName, let primary = fleet.server(named: name) else { return }
-        let (before, starts) = (disturbances, fleet[primary].startCount)
+        let (before, starts) = (faultAndCommandCount, fleet[primary].startCount)
         after(Self.observationPeriod) {
             self.fleet.advance(to: self.now)
             let hasStayed =
                 self.dcs.cluster.leaderName == name && self.fleet.acceptsWrites(on: primary)
                 && self.fleet[primary].startCount == starts
-            if self.disturbances == before, !hasStayed {
-                self.violate(.survivesRestore, "the restore of the DCS has demoted the healthy primary \(name)")
+            if self.faultAndCommandCount == before, !hasStayed {
+                self.recordViolation(.survivesRestore, "the restore of the DCS has demoted the healthy primary \(name)")
             }
         }
     }

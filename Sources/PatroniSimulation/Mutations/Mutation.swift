@@ -60,37 +60,37 @@ package struct Mutation: Sendable {
 /// A bug outside the rules: in the agent, PostgreSQL or the DCS.
 enum InjectedBug: Sendable, Equatable {
     /// A leader lock request that receives no response is treated as granted.
-    case silenceIsSuccess
+    case timeoutTreatedAsSuccess
     /// A conditional write that receives no response is treated as rejected.
-    case silenceIsRefusal
+    case timeoutTreatedAsRejection
     /// A standby that is no longer synchronous stays in `/sync`.
-    case forgetsToShrink
+    case keepsRemovedStandbyInSync
     /// PostgreSQL stops waiting for a synchronous standby before it is removed from `/sync`.
-    case namesBeforeKey
+    case dropsStandbyBeforeSyncKey
     /// A replica is treated as caught up too early.
     case confirmedTooEarly
     /// The new primary leaves `/sync` as its predecessor wrote it.
     case keepsOldSyncKey
     /// A restarted primary does not wait for synchronous standbys.
-    case restartsWithoutNames
+    case restartsWithoutStandbyNames
     /// Commits are assumed to be synchronous as soon as PostgreSQL reports the standby names.
-    case believesNames
+    case trustsStandbyNamesTooEarly
     /// The leader key is released while PostgreSQL still accepts writes.
-    case keyBeforeStop
+    case releasesLockBeforeStop
     /// In failsafe mode, a member that does not respond is treated as consenting.
-    case silenceIsConsent
+    case timeoutTreatedAsConsent
     /// In failsafe mode, a member consents but does not record its promise.
     case forgetsItsPromise
     /// The promotion happens long after the leader key was checked.
     case promotesLate
     /// The fencer receives a deadline that is later than the expiry of the lease.
-    case guardArmedLate
+    case fencerDeadlineTooLate
     /// The fencer kills the postmaster but not its sessions.
     case sparesSessions
     /// A start or promotion proceeds although it was cancelled or its lease has expired.
-    case actsUnasked
+    case ignoresCancellation
     /// A member that lost the bootstrap race bootstraps a cluster anyway.
-    case createsAnyway
+    case bootstrapsAfterLosingRace
     /// The facts that decided an election never expire, so a leader mistakes its own later reports for another
     /// member's.
     case raceNeverEnds
@@ -101,9 +101,9 @@ enum InjectedBug: Sendable, Equatable {
     /// A standby that has sealed follows the old leader again without a newer `/sync`.
     case sealBreaks
     /// A primary without valid promises from its replicas continues to accept writes.
-    case neverHolds
+    case neverSuspendsPrimary
     /// Replicas seal on a version of `/sync` that the leader does not rely on.
-    case sealsOnAnything
+    case sealsOnAnySyncVersion
     /// A leader drops an unreachable successor before the DCS has accepted the updated list.
     case dropsSuccessorsAlone
     /// A successor takes over regardless of what the leader has written since it sealed.
@@ -111,9 +111,9 @@ enum InjectedBug: Sendable, Equatable {
     /// The fencer's deadline reflects only the lease and not the successors' promises.
     case fencesByLeaseAlone
     /// A new agent mistakes a running server for a stopped one.
-    case missesFoundServer
+    case missesRunningServer
     /// A leader trusts the single DCS server that responds to it, regardless of the quorum.
-    case hearsOneServer
+    case trustsSingleDCSServer
     /// Any server that responds at a member's address is treated as that member.
     case trustsAnyAddress
     /// A restarted replica reports its replayed LSN, although it has more WAL on disk.
@@ -151,7 +151,7 @@ extension Mutation {
             within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
         Mutation(
             "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
-            [.keys, .healing], within: 500, .injectedBug(.createsAnyway)),
+            [.consistentDCSKeys, .clusterRecovers], within: 500, .injectedBug(.bootstrapsAfterLosingRace)),
     ]
 
     private static let leading: [Mutation] = [
@@ -160,18 +160,18 @@ extension Mutation {
             [.oneWriter], within: 500, .withoutRules(["store-silent/lease-ends", "store-silent/free-the-hands"])),
         Mutation(
             "second-primary-lives", "A primary beside the leader is not stopped.", .asynchronous,
-            [.oneWriter, .healing],
+            [.oneWriter, .clusterRecovers],
             within: 500,
             .withoutRules(["following/second-primary", "keeping-the-leader-key/demote", "leader-race/lost-as-primary"])),
         Mutation(
             "silence-is-success", "A renewal without an answer counts as granted.", .asynchronous, [.oneWriter],
-            within: 2000, .injectedBug(.silenceIsSuccess)),
+            within: 2000, .injectedBug(.timeoutTreatedAsSuccess)),
         Mutation(
             "key-before-stop", "The key is released before PostgreSQL has stopped.", .asynchronous, [.oneWriter],
-            within: 500, .injectedBug(.keyBeforeStop)),
+            within: 500, .injectedBug(.releasesLockBeforeStop)),
         Mutation(
             "silence-is-consent", "In failsafe mode silence counts as consent.", .failsafe, [.oneWriter], within: 500,
-            .injectedBug(.silenceIsConsent)),
+            .injectedBug(.timeoutTreatedAsConsent)),
         Mutation(
             "forgets-its-promise", "In failsafe mode a member agrees, and races all the same.", .failsafe, [.oneWriter],
             within: 500, .injectedBug(.forgetsItsPromise)),
@@ -180,46 +180,46 @@ extension Mutation {
             .asynchronous, [.oneWriter], within: 2000, .injectedBug(.strayRelease)),
         Mutation(
             "promotes-late", "The promotion happens long after the key was checked.", .asynchronous,
-            [.oneWriter, .noMixing],
+            [.oneWriter, .noMixedWAL],
             within: 2000, .injectedBug(.promotesLate)),
         Mutation(
             "guard-armed-late", "The fencer learns a deadline that is later than the end of the lease.", .asynchronous,
-            [.oneWriter], within: 2000, .injectedBug(.guardArmedLate)),
+            [.oneWriter], within: 2000, .injectedBug(.fencerDeadlineTooLate)),
         Mutation(
             "spares-sessions", "The fencer ends the postmaster only, and sessions go on writing.", .asynchronous,
             [.oneWriter], within: 2000, .injectedBug(.sparesSessions)),
         Mutation(
             "misses-found-server", "A new agent takes the server that it finds running for stopped.", .asynchronous,
-            [.oneWriter], within: 2000, .injectedBug(.missesFoundServer)),
+            [.oneWriter], within: 2000, .injectedBug(.missesRunningServer)),
         Mutation(
             "acts-unasked", "A start that was called off, or whose lease is over, goes on.", .asynchronous,
-            [.oneWriter, .noMixing],
-            within: 5000, .injectedBug(.actsUnasked)),
+            [.oneWriter, .noMixedWAL],
+            within: 5000, .injectedBug(.ignoresCancellation)),
     ]
 
     private static let synchronous: [Mutation] = [
         Mutation(
             "forgets-to-shrink", "A standby that commits no longer wait for stays in /sync.", .synchronous,
             [.noLostCommits],
-            within: 500, .injectedBug(.forgetsToShrink)),
+            within: 500, .injectedBug(.keepsRemovedStandbyInSync)),
         Mutation(
             "names-before-key", "PostgreSQL stops waiting for a standby before /sync says so.", .synchronous,
-            [.noLostCommits], within: 5000, .injectedBug(.namesBeforeKey)),
+            [.noLostCommits], within: 5000, .injectedBug(.dropsStandbyBeforeSyncKey)),
         Mutation(
             "confirmed-too-early", "A standby gets into /sync before it has caught up.", .synchronous,
             [.noLostCommits], within: 2000, .injectedBug(.confirmedTooEarly)),
         Mutation(
             "keeps-old-sync-key", "The new primary leaves /sync as its predecessor wrote it.", .synchronous,
-            [.noLostCommits, .keys], within: 2000, .injectedBug(.keepsOldSyncKey)),
+            [.noLostCommits, .consistentDCSKeys], within: 2000, .injectedBug(.keepsOldSyncKey)),
         Mutation(
             "restarts-without-names", "A primary that comes back waits for no standby.", .synchronous, [.noLostCommits],
-            within: 2000, .injectedBug(.restartsWithoutNames)),
+            within: 2000, .injectedBug(.restartsWithoutStandbyNames)),
         Mutation(
             "believes-names", "Commits are believed to wait as soon as PostgreSQL shows the names.", .synchronous,
-            [.noLostCommits], within: 2000, .injectedBug(.believesNames)),
+            [.noLostCommits], within: 2000, .injectedBug(.trustsStandbyNamesTooEarly)),
         Mutation(
             "silence-is-refusal", "A write of /sync without an answer counts as refused.", .synchronous,
-            [.noLostCommits, .keys], within: 5000, .injectedBug(.silenceIsRefusal)),
+            [.noLostCommits, .consistentDCSKeys], within: 5000, .injectedBug(.timeoutTreatedAsRejection)),
     ]
 
     private static let sealing: [Mutation] = [
@@ -237,30 +237,30 @@ extension Mutation {
             .quorum, [.noLostCommits], within: 5000, .withoutRules(["sealed-failover/another-is-ahead"])),
         Mutation(
             "never-holds", "A primary that hears neither its standbys nor the store goes on accepting writes.", .quorum,
-            [.oneWriter], within: 2000, .injectedBug(.neverHolds)),
+            [.oneWriter], within: 2000, .injectedBug(.neverSuspendsPrimary)),
         Mutation(
             "seals-on-anything", "Standbys seal on a version of /sync on which the leader doesn't count on them.",
-            .sealing, [.oneWriter], within: 2000, .injectedBug(.sealsOnAnything)),
+            .sealing, [.oneWriter], within: 2000, .injectedBug(.sealsOnAnySyncVersion)),
     ]
 
     private static let paused: [Mutation] = [
         Mutation(
-            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .pause, [.pause],
+            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .pause, [.maintenanceModeRespected],
             within: 500, .withoutRules(["leader-race/paused-standby", "holding-the-lock/paused-standby"])),
         Mutation(
-            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .pause, [.pause],
+            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .pause, [.maintenanceModeRespected],
             within: 500, .withoutRules(["recovery/paused", "recovery/paused-leader"])),
         Mutation(
-            "demotes-in-pause", "A primary steps down in maintenance mode.", .pause, [.pause], within: 500,
+            "demotes-in-pause", "A primary steps down in maintenance mode.", .pause, [.maintenanceModeRespected], within: 500,
             .withoutRules(["store-silent/paused", "keeping-the-leader-key/paused"])),
     ]
 
     private static let rejoining: [Mutation] = [
         Mutation(
             "no-comparison", "A former primary follows without a look at where the WAL parts.", .asynchronous,
-            [.healing], within: 200, .withoutRules(["recovery/compare", "following/compare"])),
+            [.clusterRecovers], within: 200, .withoutRules(["recovery/compare", "following/compare"])),
         Mutation(
-            "no-rewind", "What has diverged is started as it is.", .asynchronous, [.healing], within: 200,
+            "no-rewind", "What has diverged is started as it is.", .asynchronous, [.clusterRecovers], within: 200,
             .withoutRules([
                 "recovery/rewind", "recovery/rewind-later", "recovery/rewind-checkpoint", "following/rewind",
                 "following/rewind-later", "following/rewind-checkpoint",
@@ -295,6 +295,6 @@ extension Mutation {
         Mutation(
             "hears-one-server",
             "A leader takes a renewal for good that one server of the store has answered, whatever the majority says.",
-            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.hearsOneServer))
+            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.trustsSingleDCSServer))
     ]
 }

@@ -13,8 +13,8 @@ struct MutationTable {
     }
 
     private let path: FilePath
-    private let before: Substring
-    private let after: Substring
+    private let textBeforeTable: Substring
+    private let textAfterTable: Substring
     /// The revealing seed by mutation name.
     let seeds: [String: UInt64]
 
@@ -24,7 +24,7 @@ struct MutationTable {
             throw MissingMarkers(path: path)
         }
         self.path = path
-        (before, after) = (text[..<begin.upperBound], text[end.lowerBound...])
+        (textBeforeTable, textAfterTable) = (text[..<begin.upperBound], text[end.lowerBound...])
         let rows = text[begin.upperBound..<end.lowerBound].split(separator: "\n").map {
             $0.split(separator: "|").map { $0.filter { $0 != " " && $0 != "`" } }
         }
@@ -38,7 +38,7 @@ struct MutationTable {
     /// Replaces the results in the table.
     func write(_ results: [MutationResult]) throws {
         let table = ([Self.head] + results.map(\.row)).joined(separator: "\n")
-        try AtomicFile.write(path, before + table + "\n" + after, mode: 0o644)
+        try AtomicFile.write(path, textBeforeTable + table + "\n" + textAfterTable, mode: 0o644)
     }
 
     private static let head = """

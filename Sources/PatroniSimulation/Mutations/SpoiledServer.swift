@@ -20,7 +20,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         return server
     }
 
-    var exits: AsyncStream<Void> { inner.exits }
+    var changeEvents: AsyncStream<Void> { inner.changeEvents }
 
     // MARK: Injected bugs
 
@@ -33,17 +33,17 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
         let isRunning = inner.world.fleet[inner.id].hasPostmaster
-        let names = bug == .restartsWithoutNames && !isRunning ? .managed(nil) : names
+        let names = bug == .restartsWithoutStandbyNames && !isRunning ? .managed(nil) : names
         try await inner.setSynchronousNames(names, by: deadline)
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        if bug == .keyBeforeStop, mode != .immediate { _ = await inner.cancellableDelay(.seconds(10)...(.seconds(20))) }
+        if bug == .releasesLockBeforeStop, mode != .immediate { _ = await inner.cancellableDelay(.seconds(10)...(.seconds(20))) }
         try await inner.stop(mode, by: deadline)
     }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
-        if bug == .keyBeforeStop, inner.world.fleet.acceptsWrites(on: inner.id) {
+        if bug == .releasesLockBeforeStop, inner.world.fleet.acceptsWrites(on: inner.id) {
             return ShutdownCheckpoint(location: LSN(1))
         }
         return await inner.shutdownCheckpoint(by: deadline)
@@ -57,7 +57,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
             inner.world.mutateDCS { $0.freeLeaderKey(of: name) }
             throw JobFailure("somebody has led since the members were asked")
         }
-        guard bug == .promotesLate || bug == .actsUnasked else {
+        guard bug == .promotesLate || bug == .ignoresCancellation else {
             return try await inner.promote(claim, by: deadline, onSignalled: onSignalled)
         }
         if bug == .promotesLate { _ = await inner.cancellableDelay(.seconds(5)...(.seconds(60))) }
@@ -66,8 +66,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         }
     }
 
-    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
-        guard bug == .actsUnasked else { return try await inner.start(start, timeout: timeout) }
+    func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
+        guard bug == .ignoresCancellation else { return try await inner.start(start, timeout: timeout) }
         try await withUnlimitedPermission { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
     }
 
@@ -77,7 +77,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try result.get()
     }
 
-    func suspend() async { if bug != .neverHolds { await inner.suspend() } }
+    func suspend() async { if bug != .neverSuspendsPrimary { await inner.suspend() } }
     func resume(before end: Moment?) async -> Bool { await inner.resume(before: end) }
 
     func stopReceiver(by deadline: Moment) async throws(JobFailure) {
@@ -91,7 +91,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         var observation = await inner.observe(leaderTimeline: leaderTimeline, by: deadline)
-        if bug == .missesFoundServer, !inner.incarnation.hasStartedServer { observation.status = .stopped }
+        if bug == .missesRunningServer, !inner.incarnation.hasStartedServer { observation.status = .stopped }
         return observation
     }
 

@@ -13,7 +13,7 @@ struct FaultyDCS: DCSClient {
     let incarnationID: Int
     let bug: InjectedBug
 
-    var kind: String { inner.kind }
+    var dcsType: String { inner.dcsType }
     var capabilities: DCSCapabilities { inner.capabilities }
     var changes: AsyncStream<DCSChange> { inner.changes }
 
@@ -23,12 +23,12 @@ struct FaultyDCS: DCSClient {
     // MARK: Injected bugs
 
     private func unknownAsGranted(_ outcome: LeaderLockResponse) -> LeaderLockResponse {
-        if bug == .silenceIsSuccess, case .unknown = outcome { return .held(for: world.incarnations[incarnationID].timings.ttl) }
+        if bug == .timeoutTreatedAsSuccess, case .unknown = outcome { return .held(for: world.incarnations[incarnationID].timings.ttl) }
         return outcome
     }
 
     private func unknownAsConflict(_ outcome: WriteOutcome) -> WriteOutcome {
-        if bug == .silenceIsRefusal, case .unknown = outcome { return .conflict }
+        if bug == .timeoutTreatedAsRejection, case .unknown = outcome { return .conflict }
         return outcome
     }
 
@@ -44,12 +44,12 @@ struct FaultyDCS: DCSClient {
         let old = world.dcs.cluster.sync
         let isOurs = old.leader == name && state.leader == name
         let isShrinking = isOurs && state.standbys.count < old.standbys.count && ifVersion != nil
-        if bug == .forgetsToShrink, isShrinking { return .written(ifVersion) }
+        if bug == .keepsRemovedStandbyInSync, isShrinking { return .written(ifVersion) }
         if bug == .keepsOldSyncKey, !isOurs, !old.isEmpty, ifVersion != nil { return .written(ifVersion) }
-        if bug == .namesBeforeKey, isShrinking {
+        if bug == .dropsStandbyBeforeSyncKey, isShrinking {
             let names = SynchronousNames.all(state.standbys).text
             try? world.fleet.setSynchronousNames(names, on: ServerID(member), at: world.now)
-            world.fireTriggers(.namesLoosened(member))
+            world.fireTriggers(.standbyNamesLoosened(member))
             await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
         }
         return unknownAsConflict(await inner.writeSync(state, ifVersion: ifVersion, by: deadline))
@@ -89,7 +89,7 @@ struct FaultyDCS: DCSClient {
 
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         let outcome = await inner.claimInitialize(by: deadline)
-        return bug == .createsAnyway ? .written(nil) : outcome
+        return bug == .bootstrapsAfterLosingRace ? .written(nil) : outcome
     }
 
     // MARK: Forwarded operations
@@ -97,8 +97,8 @@ struct FaultyDCS: DCSClient {
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         try await inner.readCluster(by: deadline)
     }
-    func readNewest(by deadline: Moment) async throws(DCSError) -> Cluster {
-        try await inner.readNewest(by: deadline)
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        try await inner.readLatestCluster(by: deadline)
     }
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await inner.publishMember(value, by: deadline)
@@ -117,7 +117,7 @@ struct FaultyDCS: DCSClient {
     }
     /// Always fails, because the simulator does not model major upgrades.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(kind) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
     }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await inner.writeFailsafe(members, by: deadline)

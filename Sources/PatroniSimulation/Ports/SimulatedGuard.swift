@@ -13,7 +13,7 @@ struct SimulatedGuard: LeaseGuard {
     func allowWrites(until end: Moment?) {
         let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
-        let late: Duration = world.plan.injectedBug == .guardArmedLate ? .seconds(15) : .zero
+        let late: Duration = world.plan.injectedBug == .fencerDeadlineTooLate ? .seconds(15) : .zero
         var end = end
         if world.plan.injectedBug == .fencesByLeaseAlone, end != nil, case .held(let lease) = own.lease { end = lease }
         let clock = world.members[own.member].clock
@@ -29,9 +29,9 @@ struct SimulatedGuard: LeaseGuard {
     }
 
     var hasFencer: Bool { world.plan.hasFencer }
-    var obstacle: String? { nil }
+    var promotionObstacle: String? { nil }
     func takeFencingEvent() -> FencingEvent? { nil }
-    var failureReason: String? { nil }
+    var stepDownReason: String? { nil }
     var summary: String? { nil }
 
     // The simulator does not model a watchdog device.

@@ -18,10 +18,10 @@ struct SimulatedHost: AgentHost {
         let own = world.incarnations[incarnationID]
         await world.suspend(own, .milliseconds(2))
         let member = world.members[own.member]
-        return LocalConfiguration(values: world.configurations.tree(world.plan, member.configuredAs, tags: member.tags))
+        return LocalConfiguration(values: world.configurations.localConfigurationValues(world.plan, member.configuredAs, tags: member.tags))
     }
 
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
+    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String? {
         await write { $0.savedConfiguration = (try? JSON.parse(copy.text))?.object }
     }
 
@@ -36,21 +36,21 @@ struct SimulatedHost: AgentHost {
     }
 
     func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
-        await write { $0.hasHadOthers = true }
+        await write { $0.hasHadOtherMembers = true }
     }
 
-    func hasHadOtherMembers(in directory: FilePath) async -> Bool { world.members[world.incarnations[incarnationID].member].hasHadOthers }
+    func hasHadOtherMembers(in directory: FilePath) async -> Bool { world.members[world.incarnations[incarnationID].member].hasHadOtherMembers }
 
     /// Persists the lease for the next agent, on the member's own clock.
     func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
         let own = world.incarnations[incarnationID]
         if own.isDead || world.members[own.member].isDiskStalled { return false }
-        world.members[own.member].leaseNote = note
+        world.members[own.member].persistedLease = note
         return true
     }
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
-        world.members[world.incarnations[incarnationID].member].leaseNote
+        world.members[world.incarnations[incarnationID].member].persistedLease
     }
 
     // The simulator does not model log files, a service manager or credentials.
@@ -77,7 +77,7 @@ struct SimulatedCallbacks: RoleCallbacks {
     func didRestart(as role: MemberRole) async {}
     func didReload(as role: MemberRole) async {}
     func didChangeRole(to role: MemberRole) async {}
-    func drain() async {}
+    func waitForCallbacks() async {}
     func runPrePromote() async -> String? { nil }
 }
 
@@ -86,7 +86,7 @@ struct SimulatedAgentObserver: AgentObserver {
     let world: World
     let incarnationID: Int
 
-    func didDecide(_ verdict: Verdict, in cycle: Cycle) {
+    func didDecide(_ verdict: RuleVerdict, in cycle: DecisionCycle) {
         let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
         own.firstDecision = own.firstDecision ?? world.now
@@ -98,14 +98,14 @@ struct SimulatedAgentObserver: AgentObserver {
         if world.trace.output != nil { logDecision(verdict, own, cycle) }
     }
 
-    private func logDecision(_ verdict: Verdict, _ own: Incarnation, _ cycle: Cycle) {
+    private func logDecision(_ verdict: RuleVerdict, _ own: Incarnation, _ cycle: DecisionCycle) {
         let isNewRule = world.members[own.member].lastRule != verdict.rule
         if case .act(.renewLeaderLock, _) = verdict.decision { return }
         if verdict.decision.isEndOfCycle { world.members[own.member].lastRule = verdict.rule }
         guard isNewRule else { return }
         let text =
             switch verdict.decision {
-            case .ask(let question): "asks: \(question.traceText)"
+            case .fetch(let request): "asks: \(request.traceText)"
             case .act(let action, let reason): "\(action.text): \(reason.text(cycle.observation.me))"
             case .settled(let reason, _): reason.text(cycle.observation.me)
             case .halt(let reason), .withdraw(let reason): "HALT: \(reason.text(cycle.observation.me))"
@@ -124,7 +124,7 @@ extension Decision {
     var isEndOfCycle: Bool {
         switch self {
         case .settled, .halt, .withdraw: true
-        case .ask, .act: false
+        case .fetch, .act: false
         }
     }
 }

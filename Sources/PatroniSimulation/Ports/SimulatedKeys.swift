@@ -10,15 +10,15 @@ struct SimulatedKeyServer: KeyServer {
     let world: World
     let incarnationID: Int
 
-    let kind = "etcd3"
-    let abilities = DCSCapabilities.transactions
+    let dcsType = "etcd3"
+    let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = true
-    var generation: Int { incarnation.link.generation }
+    var serverSwitchCount: Int { incarnation.link.serverSwitchCount }
     var term: Int { trustsSingleServer ? 0 : incarnation.link.electionCount }
     var incarnation: Incarnation { world.incarnations[incarnationID] }
 
     /// Whether the injected bug is active that trusts the response of any single server.
-    private var trustsSingleServer: Bool { world.plan.injectedBug == .hearsOneServer }
+    private var trustsSingleServer: Bool { world.plan.injectedBug == .trustsSingleDCSServer }
     private var quorumReadConsistency: ModelConsistency { trustsSingleServer ? .anyServer : .quorum }
 
     static let timeoutFailure = DCSError(.unreachable, "no answer in time")
@@ -34,24 +34,24 @@ struct SimulatedKeyServer: KeyServer {
         if audience == .quorum, world.isHung(own.link.server) { await timeOutAndSwitchServer(own, by: end) }
         let server = own.link.server
         // A cancelled request is no longer awaited, but it might still arrive.
-        let answer: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
+        let response: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
             world.sendToDCS(from: own.member, by: end, detour: detour) { [world] arrived in
                 guard arrived else { return world.complete(own, number, ModelDCSResponse<Value>?.none) }
-                let answer = world.response(of: server, for: audience, operation)
+                let response = world.response(of: server, for: audience, operation)
                 world.sendFromDCS(to: own.member, by: end) { arrived in
-                    world.complete(own, number, arrived ? ModelDCSResponse<Value>?.some(answer) : nil)
+                    world.complete(own, number, arrived ? ModelDCSResponse<Value>?.some(response) : nil)
                 }
             }
         }
-        guard let answer else { throw Self.timeoutFailure }
-        own.link.observeTerm(answer.term)
-        return answer
+        guard let response else { throw Self.timeoutFailure }
+        own.link.observeTerm(response.term)
+        return response
     }
 
     /// Waits for a quorum response that never arrives, and then switches to another server.
     private func timeOutAndSwitchServer(_ own: Incarnation, by end: Moment) async {
         let server = own.link.server
-        let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.servers))
+        let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.serverCount))
         await world.sleep(own, until: attemptDeadline)
         if !Task.isCancelled { own.link.switchServer(from: server) }
     }
@@ -67,11 +67,11 @@ struct SimulatedKeyServer: KeyServer {
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
-        let answer = try await request(.leader, by: deadline) { dcs, now in
+        let response = try await request(.leader, by: deadline) { dcs, now in
             (ttl: dcs.keepAlive(id, at: now), leads: dcs.cluster.leader?.session == id)
         }
-        if answer.value.ttl != nil, answer.value.leads { world.fireTriggers(.renewed(incarnation.member)) }
-        return answer.value.ttl.map { SessionGrant(id: id, validity: $0, revision: answer.revision) }
+        if response.value.ttl != nil, response.value.leads { world.fireTriggers(.leaderLockRenewed(incarnation.member)) }
+        return response.value.ttl.map { SessionGrant(id: id, validity: $0, revision: response.revision) }
     }
 
     // MARK: Keys
@@ -96,12 +96,12 @@ struct SimulatedKeyServer: KeyServer {
             let old = dcs.cluster.sync
             let written = dcs.write(write)
             if write.key == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
-                world.fireTriggers(.syncGrown(member))
+                world.fireTriggers(.syncStandbyAdded(member))
             }
             return written
         }.value
         if case .done = written, case .put(ClusterKey.leader, _, _)? = write.operations.first {
-            world.fireTriggers(.acquired(member))
+            world.fireTriggers(.leaderLockAcquired(member))
         }
         return written
     }
@@ -111,7 +111,7 @@ struct SimulatedKeyServer: KeyServer {
         if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
             world.fireTriggers(.syncWritten(incarnation.member))
         }
-        if write.operations.last == .delete(ClusterKey.leader) { world.fireTriggers(.released(incarnation.member)) }
+        if write.operations.last == .delete(ClusterKey.leader) { world.fireTriggers(.leaderLockReleased(incarnation.member)) }
     }
 
     // MARK: Watching
@@ -122,7 +122,7 @@ struct SimulatedKeyServer: KeyServer {
         let (world, own) = (world, incarnation)
         let server = own.link.server
         let number = try await request(.anyServer, by: deadline) { dcs, _ in
-            let number = own.stream.begin(at: server)
+            let number = own.watchStream.begin(at: server)
             world.send([.created, .events(dcs.events(from: revision))], to: own)
             return number
         }.value
@@ -132,7 +132,7 @@ struct SimulatedKeyServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func use(_ timings: DCSTimings) async { incarnation.timings = timings }
+    func applyTimings(_ timings: DCSTimings) async { incarnation.timings = timings }
     func close() async {}
 }
 
@@ -177,26 +177,26 @@ struct SimulatedStream {
 extension World {
     /// Sends messages on one stream, preserving their order.
     func send(_ messages: [KeyWatchMessage], to life: Incarnation) {
-        guard network.isOpen(.dcs, .member(life.member)), !life.stream.isStuck else {
-            life.stream.isStuck = true
+        guard network.isOpen(.dcs, .member(life.member)), !life.watchStream.isStuck else {
+            life.watchStream.isStuck = true
             return
         }
-        let number = life.stream.number
-        life.stream.lastArrival = max(life.stream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
-        at(life.stream.lastArrival) {
+        let number = life.watchStream.number
+        life.watchStream.lastArrival = max(life.watchStream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
+        at(life.watchStream.lastArrival) {
             life.deliver {
-                guard !life.isDead, life.stream.number == number else { return }
-                if let ticket = life.stream.receive(messages) { self.complete(life, ticket, ()) }
+                guard !life.isDead, life.watchStream.number == number else { return }
+                if let ticket = life.watchStream.receive(messages) { self.complete(life, ticket, ()) }
             }
         }
     }
 
     /// Returns the next message, or nil if the stream has ended.
     func nextMessage(_ life: Incarnation, of number: Int) async -> KeyWatchMessage? {
-        while !life.isDead, !Task.isCancelled, life.stream.number == number {
-            if let message = life.stream.next() { return message }
-            guard life.stream.isOpen else { return nil }
-            await waitUnlessCancelled(life, otherwise: ()) { life.stream.registerReader($0) }
+        while !life.isDead, !Task.isCancelled, life.watchStream.number == number {
+            if let message = life.watchStream.next() { return message }
+            guard life.watchStream.isOpen else { return nil }
+            await waitUnlessCancelled(life, otherwise: ()) { life.watchStream.registerReader($0) }
         }
         return nil
     }
@@ -204,14 +204,14 @@ extension World {
     /// Closes hanging watch connections that can be re-established, so that their clients reconnect.
     func resumeWatches() {
         for member in members {
-            guard let life = member.incarnation, !life.isDead, life.stream.isStuck, !dcsFaults.isDown,
-                !isHung(life.stream.server),
+            guard let life = member.incarnation, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,
+                !isHung(life.watchStream.server),
                 network.isOpen(.dcs, .member(member.index)), network.isOpen(.member(member.index), .dcs)
             else { continue }
-            let number = life.stream.number
+            let number = life.watchStream.number
             after(random.duration(.milliseconds(10)...(.seconds(1)))) {
-                guard !life.isDead, life.stream.number == number else { return }
-                life.deliver { if let ticket = life.stream.end() { self.complete(life, ticket, ()) } }
+                guard !life.isDead, life.watchStream.number == number else { return }
+                life.deliver { if let ticket = life.watchStream.end() { self.complete(life, ticket, ()) } }
             }
         }
     }

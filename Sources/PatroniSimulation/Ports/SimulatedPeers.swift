@@ -17,16 +17,16 @@ struct SimulatedPeers: PeerClient {
         let unanswered = targets.map { PeerStatus(name: $0.name, response: nil) }
         if targets.isEmpty { return unanswered }
         if await isAnsweredByOtherCluster(targets.map(\.name)) {
-            let answer = PeerResponse(isInRecovery: true, position: LSN(1), timeline: nil)
-            return targets.map { PeerStatus(name: $0.name, response: answer) }
+            let response = PeerResponse(isInRecovery: true, position: LSN(1), timeline: nil)
+            return targets.map { PeerStatus(name: $0.name, response: response) }
         }
         let end = world.members[own.member].clock.global(deadline)
         let heard = await world.wait(own, otherwise: unanswered) { number in
             let poll = Poll(unanswered)
             world.at(end) { world.complete(own, number, poll.results) }
             for (place, member) in targets.enumerated() {
-                world.requestStatus(own.member, member.name) { answer in
-                    poll.results[place].response = answer
+                world.requestStatus(own.member, member.name) { response in
+                    poll.results[place].response = response
                     poll.pending.remove(place)
                     if poll.pending.isEmpty { world.complete(own, number, poll.results) }
                 }
@@ -47,7 +47,7 @@ struct SimulatedPeers: PeerClient {
         let own = incarnation
         let names = circle.keys.sorted()
         let silence: FailsafeReply.Response =
-            world.plan.injectedBug == .silenceIsConsent ? .accepted(nil, for: nil) : .unreachable("no answer in time")
+            world.plan.injectedBug == .timeoutTreatedAsConsent ? .accepted(nil, for: nil) : .unreachable("no answer in time")
         let unanswered = names.map { FailsafeReply(name: $0, response: silence) }
         if names.isEmpty { return [] }
         if await isAnsweredByOtherCluster(names) {
@@ -58,9 +58,9 @@ struct SimulatedPeers: PeerClient {
             let poll = Poll(unanswered)
             world.at(end) { world.complete(own, number, poll.results) }
             for (place, name) in names.enumerated() {
-                world.requestFailsafe(own.member, name, notice, until: end) { answer in
+                world.requestFailsafe(own.member, name, notice, until: end) { response in
                     guard poll.pending.remove(place) != nil else { return }
-                    poll.results[place].response = answer
+                    poll.results[place].response = response
                     if poll.pending.isEmpty { world.complete(own, number, poll.results) }
                 }
             }
@@ -93,7 +93,7 @@ struct SimulatedPeers: PeerClient {
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
         if await isAnsweredByOtherCluster([member.name]) { return .promised(Heartbeat.promiseDuration) }
-        let version = world.plan.injectedBug == .sealsOnAnything ? world.dcs.cluster.sync.version : version
+        let version = world.plan.injectedBug == .sealsOnAnySyncVersion ? world.dcs.cluster.sync.version : version
         let own = incarnation
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: nil) { number in
@@ -109,9 +109,9 @@ struct SimulatedPeers: PeerClient {
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
 
     /// The simulator does not model a Citus coordinator.
-    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool { false }
     /// Simulated members serve no REST pages.
-    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
+    func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
 
     /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
@@ -131,12 +131,12 @@ struct SimulatedPeers: PeerClient {
     }
 
     /// Collects responses as they arrive.
-    private final class Poll<Answer> {
-        var results: [Answer]
+    private final class Poll<Response> {
+        var results: [Response]
         /// The indexes of the members that have not responded yet.
         var pending: Set<Int>
 
-        init(_ unanswered: [Answer]) {
+        init(_ unanswered: [Response]) {
             results = unanswered
             pending = Set(unanswered.indices)
         }
@@ -174,8 +174,8 @@ extension World {
         guard let reply = statusReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.local(now)))
         // A member that reports no LSN is treated as unreachable, as in MemberClient.
-        let answer = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
-        send(from: to, to: from) { reply(answer) }
+        let response = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
+        send(from: to, to: from) { reply(response) }
     }
 
     /// Simulates `POST /failsafe`, which is retried every second until a reply arrives.
@@ -191,13 +191,13 @@ extension World {
         request(from, name) { [self] to, life, agent in
             lastRequestID += 1
             let requestID = lastRequestID
-            failsafeReplyHandlers[requestID] = { answer in
+            failsafeReplyHandlers[requestID] = { response in
                 attempt.isAnswered = true
-                reply(answer)
+                reply(response)
             }
             Task { @Sendable in
-                let answer = await agent.handleFailsafe(notice)
-                sendFailsafeReply(life, to, from, answer, requestID)
+                let response = await agent.handleFailsafe(notice)
+                sendFailsafeReply(life, to, from, response, requestID)
             }
         }
     }
@@ -219,8 +219,8 @@ extension World {
     ) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
-                let answer = await agent.handleHeartbeat(from: leader, version: version)
-                if !incarnations[life].isDead { send(from: to, to: from) { reply(answer) } }
+                let response = await agent.handleHeartbeat(from: leader, version: version)
+                if !incarnations[life].isDead { send(from: to, to: from) { reply(response) } }
             }
         }
     }

@@ -42,7 +42,7 @@ extension SimulatedServer {
         try await copy(from)
     }
 
-    func clone(from remote: RemoteSource) async throws(JobFailure) {
+    func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         guard let from = server(of: remote) else { throw JobFailure("there is no server to copy from") }
         try await copy(from)
     }
@@ -51,7 +51,7 @@ extension SimulatedServer {
     private func copy(_ from: ServerID) async throws(JobFailure) {
         if isDiskStalled { throw JobFailure("nothing can be written") }
         try withFleet { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
-        let copy = world.beginCopy(member, from: from)
+        let copy = world.beginBaseBackup(member, from: from)
         let isEnded = await waitUntil(time.now + .seconds(36_000)) {
             world.members[member].baseBackupID != copy
         }
@@ -67,7 +67,7 @@ extension SimulatedServer {
         await divergence(from: world.fleet.server(named: leader.name))
     }
 
-    func divergence(from remote: RemoteSource) async -> Divergence { await divergence(from: server(of: remote)) }
+    func divergence(from remote: StandbyClusterSource) async -> Divergence { await divergence(from: server(of: remote)) }
 
     private func divergence(from other: ServerID?) async -> Divergence {
         guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else { return .unknown("called off") }
@@ -83,7 +83,7 @@ extension SimulatedServer {
 
     /// There is no way to determine whether a remote primary has written a checkpoint since its promotion, so one is
     /// requested.
-    func rewind(from remote: RemoteSource) async -> RewindOutcome {
+    func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
         let other = server(of: remote)
         if let other, !world.fleet.isReachable(other, from: id) || !world.fleet.checkpoint(other, at: world.now) {
             return .postponed("the remote primary does not answer")

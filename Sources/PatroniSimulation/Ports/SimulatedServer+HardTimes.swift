@@ -20,7 +20,7 @@ extension SimulatedServer {
     var status: ServerStatus {
         let status = world.fleet.status(of: id)
         guard case .running(var running) = status else { return status }
-        if rejectsLogins { running.refusal = Self.refusal }
+        if rejectsLogins { running.loginRefusal = Self.refusal }
         if isPromoting, case .standby(var progress) = running.recovery, let end = world.members[member].replayEnds,
             end > world.now
         {

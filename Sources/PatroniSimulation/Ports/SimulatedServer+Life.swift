@@ -17,7 +17,7 @@ extension SimulatedServer {
 
     // MARK: Starting
 
-    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
+    func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         await simulateDiskWrite(.milliseconds(20)...(.milliseconds(400)))
         let role: ServerRole
         switch start {
@@ -30,7 +30,7 @@ extension SimulatedServer {
 
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.fleet[id].files?.state.isUnclean ?? false
-        let takes = world.startTime(afterCrash: isCrashed)
+        let takes = world.randomStartDuration(afterCrash: isCrashed)
         if role != .primary || !incarnation.hasSynchronousNames {
             try withFleet { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
         }
@@ -49,12 +49,12 @@ extension SimulatedServer {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended while starting; its own log tells why") }
         let isOpen = if case .starting = world.fleet[id].phase { false } else { true }
-        if role == .primary { try killIfPermissionExpired(isOpen: isOpen) }
-        if isOpen { return world.fireTriggers(.started(member)) }
+        if role == .primary { try killPrimaryIfPermissionExpired(isOpen: isOpen) }
+        if isOpen { return world.fireTriggers(.serverStarted(member)) }
         if Task.isCancelled { throw JobFailure("called off while starting") }
     }
 
-    func killIfPermissionExpired(isOpen: Bool) throws(JobFailure) {
+    func killPrimaryIfPermissionExpired(isOpen: Bool) throws(JobFailure) {
         let (permission, now) = (JobToken.current, time.now)
         let isLate = permission.isLeaseExpired(at: now) || permission.isCancelled && !isOpen
         guard permission.isPrimaryLimited, isLate, world.fleet[id].hasPostmaster else { return }
@@ -71,7 +71,7 @@ extension SimulatedServer {
         try checkPermission()
         world.fireTriggers(.stopRequested(member))
         log("PostgreSQL is stopped, \(mode.rawValue)")
-        world.fleet.stop(id, mode, takes: world.stopTime(), at: world.now)
+        world.fleet.stop(id, mode, takes: world.randomStopDuration(), at: world.now)
         // An immediate stop does not wait for the disk.
         if mode == .immediate, isDiskStalled, !world.fleet[id].isFrozen { world.sendSIGKILL(member) }
         let now = time.now
@@ -100,9 +100,9 @@ extension SimulatedServer {
         try checkPermission(asPrimary: true)
         world.checks.recordPromotionRequest(world, incarnation)
         let replay = isPromoting ? .zero : replayTime
-        let takes = replay + world.promotionTime()
+        let takes = replay + world.randomPromotionDuration()
         try withFleet { fleet throws(ModelFailure) in
-            try fleet.promote(id, to: claim.new, takes: takes, at: world.now)
+            try fleet.promote(id, to: claim.newTimeline, takes: takes, at: world.now)
         }
         world.trace.record(world.now, .member(member), "promoted")
         log("PostgreSQL is told to promote")
@@ -115,7 +115,7 @@ extension SimulatedServer {
         _ = await waitUntil(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.fleet[id].phase == .primary
-        try killIfPermissionExpired(isOpen: isPrimary)
+        try killPrimaryIfPermissionExpired(isOpen: isPrimary)
         if isPrimary { return world.fireTriggers(.promoted(member)) }
         if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended during the promotion") }
         if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }

@@ -24,7 +24,7 @@ extension SimulatedServer {
     // MARK: lost WAL
 
     func preserveLostWAL(comparedWith leader: Upstream) async {}
-    func losses(by deadline: Moment) async -> [LostTail] { [] }
+    func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] { [] }
     func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
 
     // MARK: major upgrades

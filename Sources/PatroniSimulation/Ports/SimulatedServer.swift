@@ -14,7 +14,7 @@ struct SimulatedServer: AllServerCapabilities {
     var incarnation: Incarnation { world.incarnations[incarnationID] }
     var member: Int { incarnation.member }
     var id: ServerID { ServerID(incarnation.member) }
-    var exits: AsyncStream<Void> { incarnation.exits }
+    var changeEvents: AsyncStream<Void> { incarnation.exits }
     var time: SimulatedTime { SimulatedTime(world: world, incarnationID: incarnationID) }
     var isDiskStalled: Bool { world.members[member].isDiskStalled }
 
@@ -39,7 +39,7 @@ struct SimulatedServer: AllServerCapabilities {
     /// Checks the job's permission immediately before a change.
     func checkPermission(asPrimary: Bool = false) throws(JobFailure) {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        if let refusal = JobToken.current.refusal(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
     }
 
     /// Waits for as long as the disk is stalled, as a disk operation would.
@@ -127,7 +127,7 @@ struct SimulatedServer: AllServerCapabilities {
     }
 
     /// Returns nil for an archive, which has no server to stream from.
-    func server(of remote: RemoteSource) -> ServerID? { remote.hasServer ? world.remote : nil }
+    func server(of remote: StandbyClusterSource) -> ServerID? { remote.hasServer ? world.remote : nil }
 
     // MARK: Synchronous standbys
 
@@ -137,7 +137,7 @@ struct SimulatedServer: AllServerCapabilities {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         incarnation.hasSynchronousNames = true
         if world.fleet[id].synchronousNames != text { try await write(names: text) }
-        guard text?.isEmpty == false, world.fleet[id].hasPostmaster, world.plan.injectedBug != .believesNames else { return }
+        guard text?.isEmpty == false, world.fleet[id].hasPostmaster, world.plan.injectedBug != .trustsStandbyNamesTooEarly else { return }
         let end = time.now + .milliseconds(400)
         if !(await waitUntil(min(deadline, end), { world.fleet.commitsWait(on: id) })) {
             throw JobFailure("the checkpointer is busy, and commits don't wait")
@@ -156,8 +156,8 @@ struct SimulatedServer: AllServerCapabilities {
         }
         world.trace.record(world.now, .member(member), named: text ?? "")
         log("synchronous_standby_names = '\(text ?? "")'")
-        world.fireTriggers(.namesSet(member))
-        if Self.isLooser(text, than: before) { world.fireTriggers(.namesLoosened(member)) }
+        world.fireTriggers(.standbyNamesSet(member))
+        if Self.isLooser(text, than: before) { world.fireTriggers(.standbyNamesLoosened(member)) }
         if world.fleet[id].hasPostmaster {
             await world.suspend(incarnation, .milliseconds(100))
             if !incarnation.isDead { _ = world.fleet.commit(on: id, at: world.now) }
@@ -181,7 +181,7 @@ struct SimulatedServer: AllServerCapabilities {
         await waitForDisk()
     }
 
-    func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {}
+    func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async {}
 
     func wakeReceiver() async {
         if incarnation.isDead { return }

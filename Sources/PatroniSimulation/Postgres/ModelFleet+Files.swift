@@ -13,11 +13,11 @@ extension ModelFleet {
         databaseCount += 1
         guard let identifier = SystemIdentifier("\(7_000_000_000_000_000_000 + databaseCount)") else { return }
         let start = LSN(0x100_0000)
-        let writer = newWriter()
+        let writer = newPromotionID()
         servers[id.index].files = ModelFiles(
-            identifier: identifier, state: .shutDown, checkpoint: start, checkpointTimeline: Timeline(1),
-            log: ModelWAL(writer: writer, start: start), replayed: start, knownTimeline: Timeline(1))
-        servers[id.index].ownWriter = writer
+            systemIdentifier: identifier, state: .shutDown, checkpoint: start, checkpointTimeline: Timeline(1),
+            wal: ModelWAL(promotionID: writer, start: start), replayed: start, knownTimeline: Timeline(1))
+        servers[id.index].ownPromotionID = writer
         servers[id.index].oldestRetainedLSN = start
         servers[id.index].lsnHistory.restart(at: now, start)
     }
@@ -43,18 +43,18 @@ extension ModelFleet {
         var files = otherState
         files.hasBackupLabel = true
         files.replayed = otherState.checkpoint
-        files.minimumRecoveryEnd = otherState.log.end
-        files.minimumRecoveryTimeline = otherState.log.timeline
+        files.minimumRecoveryEnd = otherState.wal.end
+        files.minimumRecoveryTimeline = otherState.wal.timeline
         install(files, on: id.index, keptFrom: servers[source.index].oldestRetainedLSN)
     }
 
     private mutating func install(_ files: ModelFiles, on index: Int, keptFrom: LSN) {
         servers[index].files = files
         servers[index].hasIncompleteCopy = false
-        servers[index].ownWriter = nil
+        servers[index].ownPromotionID = nil
         servers[index].oldestRetainedLSN = keptFrom
         servers[index].slots = []
-        servers[index].lsnHistory.restart(at: now, files.log.end)
+        servers[index].lsnHistory.restart(at: now, files.wal.end)
     }
 
     /// Removes the contents of the data directory unconditionally.
@@ -84,26 +84,26 @@ extension ModelFleet {
         guard isReachable(leader, from: id), servers[leader.index].phase == .primary,
             let otherState = servers[leader.index].files
         else { return .unknown("the leader is not accessible, or still in recovery") }
-        let (history, ownHistory) = (otherState.log.history, servers[id.index].files?.log.history)
+        let (history, ownHistory) = (otherState.wal.history, servers[id.index].files?.wal.history)
         var verdict = DivergenceCheck.evaluate(
-            local, leaderTimeline: otherState.log.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: otherState.log.end)
+            local, leaderTimeline: otherState.wal.timeline, history: history, ownHistory: ownHistory,
+            leaderEnd: otherState.wal.end)
         if let part = DivergenceCheck.lastCommonRange(
-            local, leaderTimeline: otherState.log.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: otherState.log.end)
+            local, leaderTimeline: otherState.wal.timeline, history: history, ownHistory: ownHistory,
+            leaderEnd: otherState.wal.end)
         {
             verdict = DivergenceCheck.evaluate(verdict, bytes: compareWAL(of: part, id.index, leader.index), of: part)
         }
         if case .dependsOnCheckpointEnd(let switchpoint) = verdict {
-            verdict = DivergenceCheck.evaluate(checkpointEnd: servers[id.index].end, switchpoint: switchpoint)
+            verdict = DivergenceCheck.evaluate(checkpointEnd: servers[id.index].walEnd, switchpoint: switchpoint)
         }
         if verdict == .notDiverged, servers[id.index].phase == .stopped {
-            removeForeignLog(after: local, id.index, leader.index)
+            removeUnreplayedDivergedWAL(after: local, id.index, leader.index)
         }
         switch verdict {
         case .notDiverged: return .none
         case .diverged: return .diverged
-        case .forked(let why): return .needsReinit(why)
+        case .conflictingTimeline(let why): return .needsReinit(why)
         case .unknown(let why): return .unknown(why)
         case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
         }
@@ -111,15 +111,15 @@ extension ModelFleet {
 
     /// Compares the WAL contents of both servers, provided that the leader still has that WAL.
     private func compareWAL(of part: TimelineRange, _ index: Int, _ leader: Int) -> WALComparison {
-        guard let ownState = servers[index].files?.log, let otherState = servers[leader].files?.log,
+        guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             servers[leader].oldestRetainedLSN < part.end
         else { return .unknown("the leader's WAL is gone") }
         return ownState.commonEnd(with: otherState) >= part.end ? .equal : .different(at: part.begin)
     }
 
     /// Removes WAL that was received but not replayed, unless the leader has it too.
-    private mutating func removeForeignLog(after local: LocalPosition, _ index: Int, _ leader: Int) {
-        guard let ownState = servers[index].files?.log, let otherState = servers[leader].files?.log,
+    private mutating func removeUnreplayedDivergedWAL(after local: LocalWALEnd, _ index: Int, _ leader: Int) {
+        guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             ownState.timeline > local.timeline
         else { return }
         let pieces = DivergenceCheck.unreplayedRanges(
@@ -127,32 +127,32 @@ extension ModelFleet {
         let isForeign = pieces.map { $0.contains { !ownState.agrees(with: otherState, on: $0.timeline) } } ?? true
         guard isForeign else { return }
         let log = ownState.upTo(local.timeline)
-        servers[index].files?.log = log
+        servers[index].files?.wal = log
         servers[index].files?.knownTimeline = log.timeline
         servers[index].lsnHistory.restart(at: now, log.end)
     }
 
-    private mutating func localPosition(_ index: Int) -> LocalPosition? {
+    private mutating func localPosition(_ index: Int) -> LocalWALEnd? {
         guard let files = servers[index].files else { return nil }
         if case .standby = servers[index].phase {
-            return servers[index].isFrozen ? nil : .standby(files.log.timeline, replayed: files.replayed)
+            return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
         guard servers[index].phase == .stopped else { return nil }
-        if let position = LocalPosition(controlData(of: files)) { return position }
+        if let position = LocalWALEnd(controlData(of: files)) { return position }
         guard recoverInSingleUserMode(index) else { return nil }
-        return servers[index].files.flatMap { LocalPosition(controlData(of: $0)) }
+        return servers[index].files.flatMap { LocalWALEnd(controlData(of: $0)) }
     }
 
     /// Runs crash recovery in single-user mode. It ends with a checkpoint even on a former replica, and no other server
     /// has that record.
     private mutating func recoverInSingleUserMode(_ index: Int) -> Bool {
         guard let files = servers[index].files, servers[index].canWrite, !files.hasBackupLabel else { return false }
-        if files.log.writer != servers[index].ownWriter {
-            let writer = newWriter()
-            servers[index].files?.log.begin(writer, files.log.timeline)
-            servers[index].ownWriter = writer
+        if files.wal.promotionID != servers[index].ownPromotionID {
+            let writer = newPromotionID()
+            servers[index].files?.wal.begin(writer, files.wal.timeline)
+            servers[index].ownPromotionID = writer
         }
-        servers[index].files?.replayed = files.log.end
+        servers[index].files?.replayed = files.wal.end
         writeCheckpoint(index)
         servers[index].files?.state = .shutDown
         return true
@@ -162,7 +162,7 @@ extension ModelFleet {
         // In a base backup that was never started, the control data describes its source.
         let isUnstarted = files.hasBackupLabel && files.state == .inProduction
         return ControlData(
-            systemIdentifier: files.identifier, state: isUnstarted ? .startingUp : files.state,
+            systemIdentifier: files.systemIdentifier, state: isUnstarted ? .startingUp : files.state,
             timeline: files.checkpointTimeline,
             checkpoint: files.checkpoint, minimumRecoveryEnd: files.minimumRecoveryEnd,
             minimumRecoveryTimeline: files.minimumRecoveryTimeline, allowsRewind: true)
@@ -182,7 +182,7 @@ extension ModelFleet {
         if servers[index].files?.state.isUnclean == true, !recoverInSingleUserMode(index) {
             return .failed("crash recovery in single user mode failed", isFinal: true)
         }
-        guard let ownState = servers[index].files, ownState.identifier == otherState.identifier else {
+        guard let ownState = servers[index].files, ownState.systemIdentifier == otherState.systemIdentifier else {
             return .failed("pg_rewind can't be used on this server", isFinal: true)
         }
         guard servers[index].canWrite, servers[leader.index].canWrite else {
@@ -190,26 +190,26 @@ extension ModelFleet {
         }
         if otherState.checkpointTimeline == ownState.checkpointTimeline {
             // pg_rewind compares the timeline IDs in the two control files and finds no difference.
-            return otherState.checkpointTimeline == otherState.log.timeline
+            return otherState.checkpointTimeline == otherState.wal.timeline
                 ? .failed("our timeline has the same number as the leader's", isFinal: true)
                 : .postponed("leader has not run a checkpoint yet")
         }
-        if otherState.checkpointTimeline != otherState.log.timeline {
+        if otherState.checkpointTimeline != otherState.wal.timeline {
             // The leader's control file predates its promotion, so pg_rewind finds no difference.
             return .rewound
         }
-        if ownState.log.apparentCommonEnd(with: otherState.log) > ownState.log.commonEnd(with: otherState.log) {
+        if ownState.wal.apparentCommonEnd(with: otherState.wal) > ownState.wal.commonEnd(with: otherState.wal) {
             // pg_rewind would have kept data that the leader never had.
             mixedWALEvents.append(ModelMixedWAL(standby: id, upstream: leader))
         }
         var files = otherState
         files.hasBackupLabel = true
         files.state = .inArchiveRecovery
-        files.replayed = ownState.log.commonEnd(with: otherState.log)
-        files.minimumRecoveryEnd = otherState.log.end
-        files.minimumRecoveryTimeline = otherState.log.timeline
+        files.replayed = ownState.wal.commonEnd(with: otherState.wal)
+        files.minimumRecoveryEnd = otherState.wal.end
+        files.minimumRecoveryTimeline = otherState.wal.timeline
         install(files, on: index, keptFrom: servers[leader.index].oldestRetainedLSN)
-        append(to: leader.index, upTo: LSN(otherState.log.end.rawValue + Self.endOfRecoveryRecord))
+        append(to: leader.index, upTo: LSN(otherState.wal.end.rawValue + Self.endOfRecoveryRecordSize))
         return .rewound
     }
 }

@@ -5,7 +5,7 @@ import PatroniClusterModel
 extension ModelFleet {
     /// Advances all servers to `target`, before which no event must be due. It reads through spans where possible,
     /// because an array subscript copies the large server value.
-    mutating func flow(to target: Int64) {
+    mutating func advanceWAL(to target: Int64) {
         let passed = target - now
         guard passed > 0 else { return }
         now = target
@@ -29,17 +29,17 @@ extension ModelFleet {
     /// Simulates the application's writes. Each client waits for its commit before writing more.
     private mutating func write(_ index: Int, _ passed: Int64) {
         guard servers[index].canWrite, servers[index].files != nil else { return }
-        let own = servers[index].end
+        let own = servers[index].walEnd
         var end = LSN(own.rawValue + Self.bytes(settings.writeRate, passed))
-        if let limit = acknowledgeableLSN(index), limit.rawValue < .max - settings.window {
-            end = max(own, min(end, LSN(limit.rawValue + settings.window)))
+        if let limit = acknowledgeableLSN(index), limit.rawValue < .max - settings.maximumUnconfirmedBytes {
+            end = max(own, min(end, LSN(limit.rawValue + settings.maximumUnconfirmedBytes)))
         }
         append(to: index, upTo: end)
     }
 
     mutating func append(to index: Int, upTo end: LSN) {
         servers[index].append(upTo: end, at: now)
-        if end.rawValue > servers[index].oldestRetainedLSN.rawValue + settings.walKeepSize { recycle(index) }
+        if end.rawValue > servers[index].oldestRetainedLSN.rawValue + settings.walKeepSize { recycleWAL(index) }
     }
 
     /// Returns the LSN up to which commits could be acknowledged with the current connections, or nil if none can be.
@@ -55,13 +55,13 @@ extension ModelFleet {
     /// synchronous but no standby is named, nothing releases them.
     func confirmedLSN(_ index: Int, _ position: (ModelSender) -> LSN) -> LSN? {
         guard servers[index].commitsWait else { return LSN(.max) }
-        return servers[index].rule.isEmpty
-            ? nil : servers[index].rule.acknowledged(servers[index].senders, position)
+        return servers[index].syncRule.isEmpty
+            ? nil : servers[index].syncRule.acknowledged(servers[index].senders, position)
     }
 
     private func acknowledgedLSN(on index: Int) -> LSN {
-        guard let branch = servers.span[index].files?.log.branch else { return .zero }
-        return max(ledger[branch.writer.number].acknowledged, branch.start)
+        guard let branch = servers.span[index].files?.wal.currentBranch else { return .zero }
+        return max(commitLedgers[branch.promotionID.number].acknowledged, branch.start)
     }
 
     private mutating func receive(_ index: Int, _ passed: Int64) {
@@ -71,21 +71,21 @@ extension ModelFleet {
             let source = servers[index].upstream?.index
         else { return }
         servers[index].receiver.state = .connected(number: number, lastHeard: now)
-        guard let place = servers[source].senders.firstIndex(where: { $0.number == number })
+        guard let place = servers[source].senders.firstIndex(where: { $0.connectionNumber == number })
         else { return }
         var target = servers.span[source].lsnHistory.position(at: now - link(source, index).latency)
         if !link(index, source).isOpen {
             // Without acknowledgements the connection's buffers fill up.
-            target = min(target, LSN(servers[source].senders[place].flushed.rawValue + settings.window))
+            target = min(target, LSN(servers[source].senders[place].flushed.rawValue + settings.maximumUnconfirmedBytes))
         }
-        let own = servers[index].end
+        let own = servers[index].walEnd
         guard target > own else {
             servers[source].senders[place].isStreaming = true
             return
         }
         var end = target
         if !servers[source].senders[place].isStreaming {
-            let reach = LSN(own.rawValue + Self.bytes(settings.bandwidth, passed))
+            let reach = LSN(own.rawValue + Self.bytes(settings.catchUpRate, passed))
             if reach < target { end = reach } else { servers[source].senders[place].isStreaming = true }
         }
         servers[index].lsnHistory.hold(until: now - passed)
@@ -94,34 +94,34 @@ extension ModelFleet {
 
     /// Buffers WAL for a frozen server. Its kernel keeps receiving until the connection's buffers are full.
     private mutating func bufferWhileFrozen(_ index: Int) {
-        guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
+        guard let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index,
             !servers[source].isFrozen, link(source, index).isOpen,
-            servers[source].senders.contains(where: { $0.number == number }), let log = servers[source].files?.log
+            servers[source].senders.contains(where: { $0.connectionNumber == number }), let log = servers[source].files?.wal
         else { return }
-        let own = servers[index].end
+        let own = servers[index].walEnd
         let target = min(
             servers[source].lsnHistory.position(at: now - link(source, index).latency),
-            LSN(own.rawValue + settings.window))
-        if target > own { servers[index].receiver.unread = log.upTo(target) }
+            LSN(own.rawValue + settings.maximumUnconfirmedBytes))
+        if target > own { servers[index].receiver.bufferedWAL = log.upTo(target) }
     }
 
     /// Reads the buffered WAL after the server has resumed.
     mutating func readBufferedWAL(_ index: Int) {
-        guard servers[index].canWrite, let unread = servers[index].receiver.unread else { return }
-        servers[index].receiver.unread = nil
-        guard servers[index].phase.hasReceiver, let log = servers[index].files?.log, log.isPrefix(of: unread) else {
+        guard servers[index].canWrite, let unread = servers[index].receiver.bufferedWAL else { return }
+        servers[index].receiver.bufferedWAL = nil
+        guard servers[index].phase.hasReceiver, let log = servers[index].files?.wal, log.isPrefix(of: unread) else {
             return
         }
-        servers[index].files?.log.adopt(unread, upTo: unread.end)
+        servers[index].files?.wal.adopt(unread, upTo: unread.end)
         servers[index].receiver.hasReceived = true
-        append(to: index, upTo: servers[index].end)
+        append(to: index, upTo: servers[index].walEnd)
         replay(index)
     }
 
     private mutating func copyWAL(_ index: Int, from source: Int, upTo end: LSN) {
-        guard let log = servers.span[source].files?.log else { return }
+        guard let log = servers.span[source].files?.wal else { return }
         servers[index].receive(log, upTo: end)
-        append(to: index, upTo: servers[index].end)
+        append(to: index, upTo: servers[index].walEnd)
     }
 
     private mutating func replay(_ index: Int) {
@@ -142,23 +142,23 @@ extension ModelFleet {
 
     /// Acknowledges the commits that satisfy the synchronous replication rule. An acknowledgement is final.
     mutating func acknowledge(_ index: Int) {
-        guard servers[index].canWrite, let branch = servers.span[index].files?.log.branch,
+        guard servers[index].canWrite, let branch = servers.span[index].files?.wal.currentBranch,
             let found = confirmedLSN(index, { $0.flushed })
         else { return }
         let position = min(found, branch.end)
-        let writer = branch.writer.number
+        let writer = branch.promotionID.number
         // A confirming standby might not have reached the new timeline yet, and there is no commit at the start of a
         // timeline.
-        guard position > ledger[writer].acknowledged, position > branch.start else { return }
-        ledger[writer].acknowledged = position
-        if guaranteesCommits, servers[index].isSynchronous, !ledger[writer].isAbandoned {
-            ledger[writer].guaranteed = position
+        guard position > commitLedgers[writer].acknowledged, position > branch.start else { return }
+        commitLedgers[writer].acknowledged = position
+        if guaranteesCommits, servers[index].isSynchronous, !commitLedgers[writer].isAbandoned {
+            commitLedgers[writer].guaranteed = position
         }
     }
 
     /// Removes old WAL segments, except those that slots retain (max_slot_wal_keep_size is disabled).
-    mutating func recycle(_ index: Int) {
-        let end = servers[index].end.rawValue
+    mutating func recycleWAL(_ index: Int) {
+        let end = servers[index].walEnd.rawValue
         guard end > settings.walKeepSize else { return }
         var horizon = LSN(end - settings.walKeepSize)
         for slot in servers[index].slots { horizon = min(horizon, position(of: slot, on: index)) }

@@ -5,8 +5,8 @@ import PatroniSupport
 
 extension ModelFleet {
     /// The sizes of WAL records. It matters only that they are not zero.
-    static let checkpointRecord: UInt64 = 120
-    static let endOfRecoveryRecord: UInt64 = 56
+    static let checkpointRecordSize: UInt64 = 120
+    static let endOfRecoveryRecordSize: UInt64 = 56
 
     // MARK: Starting
 
@@ -33,7 +33,7 @@ extension ModelFleet {
         servers[index].startCount += 1
         servers[index].startedAt = now
         servers[index].receiver = ModelReceiver()
-        servers[index].lsnHistory.restart(at: now, files.log.end)
+        servers[index].lsnHistory.restart(at: now, files.wal.end)
         applySynchronousNames(index)
         servers[index].phase = .starting(asPrimary: asPrimary, until: now + takes.inNanoseconds)
         updateFlowOrder()
@@ -51,15 +51,15 @@ extension ModelFleet {
             servers[index].receiver.state = .idle(firstTry: now)
             servers[index].phase = .recovering
             updateFlowOrder()
-            servers[index].files?.replayed = files.log.end
+            servers[index].files?.replayed = files.wal.end
             becomeConsistent(index)
             return
         }
-        servers[index].files?.replayed = files.log.end
-        if files.log.writer != servers[index].ownWriter {
+        servers[index].files?.replayed = files.wal.end
+        if files.wal.promotionID != servers[index].ownPromotionID {
             // A replica that starts as a primary without a promotion continues the same timeline with a different
             // writer.
-            beginBranch(index, files.log.timeline)
+            beginBranch(index, files.wal.timeline)
         }
         servers[index].phase = .primary
         if files.state == .inCrashRecovery { writeCheckpoint(index) }
@@ -95,28 +95,28 @@ extension ModelFleet {
         beginBranch(index, max(next, servers[index].claimedTimeline ?? next))
         servers[index].phase = .primary
         servers[index].upstream = nil
-        servers[index].files?.replayed = files.log.end
+        servers[index].files?.replayed = files.wal.end
         servers[index].files?.state = .inProduction
-        append(to: index, upTo: LSN(files.log.end.rawValue + Self.endOfRecoveryRecord))
+        append(to: index, upTo: LSN(files.wal.end.rawValue + Self.endOfRecoveryRecordSize))
         updateFlowOrder()
     }
 
     private mutating func beginBranch(_ index: Int, _ timeline: Timeline) {
-        guard let log = servers[index].files?.log else { return }
-        let writer = newWriter()
-        let missed = promotions.last.flatMap { log.contains($0.writer) ? nil : $0.writer }
+        guard let log = servers[index].files?.wal else { return }
+        let writer = newPromotionID()
+        let missed = promotions.last.flatMap { log.contains($0.promotionID) ? nil : $0.promotionID }
         promotions.append(
             ModelPromotion(
                 server: ServerID(index), at: Moment(nanoseconds: now), timeline: timeline, position: log.end,
-                writer: writer, missed: missed, lost: lostCommits(in: log)))
-        servers[index].files?.log.begin(writer, timeline)
+                promotionID: writer, missedPromotion: missed, lostCommits: lostCommits(in: log)))
+        servers[index].files?.wal.begin(writer, timeline)
         servers[index].files?.knownTimeline = timeline
-        servers[index].ownWriter = writer
+        servers[index].ownPromotionID = writer
     }
 
-    mutating func newWriter() -> ModelWriter {
-        ledger.append(Ledger())
-        return ModelWriter(ledger.count - 1)
+    mutating func newPromotionID() -> ModelPromotionID {
+        commitLedgers.append(CommitLedger())
+        return ModelPromotionID(commitLedgers.count - 1)
     }
 
     // MARK: Stopping
@@ -141,7 +141,7 @@ extension ModelFleet {
             servers[index].phase = .stopping(wasPrimary: true, until: now + takes)
         case .standby, .recovering, .promoting:
             servers[index].phase = .stopping(wasPrimary: false, until: now + takes)
-            for sender in servers[index].senders { dropSender(sender.number, of: index) }
+            for sender in servers[index].senders { dropSender(sender.connectionNumber, of: index) }
             disconnect(index, firstTry: now)
         case .starting: terminate(index)
         case .stopped, .stopping, .waitingForSenders: break
@@ -167,8 +167,8 @@ extension ModelFleet {
         servers[index].phase = .stopped
         servers[index].pendingStop = nil
         servers[index].receiver.state = .idle(firstTry: now)
-        servers[index].receiver.unread = nil
-        for sender in servers[index].senders { dropSender(sender.number, of: index) }
+        servers[index].receiver.bufferedWAL = nil
+        for sender in servers[index].senders { dropSender(sender.connectionNumber, of: index) }
         dropClosedConnections()
         updateFlowOrder()
     }
@@ -213,16 +213,16 @@ extension ModelFleet {
     }
 
     mutating func writeCheckpoint(_ index: Int) {
-        guard let log = servers[index].files?.log else { return }
+        guard let log = servers[index].files?.wal else { return }
         servers[index].files?.checkpoint = log.end
         servers[index].files?.checkpointTimeline = log.timeline
-        append(to: index, upTo: LSN(log.end.rawValue + Self.checkpointRecord))
+        append(to: index, upTo: LSN(log.end.rawValue + Self.checkpointRecordSize))
     }
 
     private mutating func writeRestartPoint(_ index: Int) {
         guard let files = servers[index].files else { return }
         servers[index].files?.minimumRecoveryEnd = max(files.minimumRecoveryEnd, files.replayed)
-        servers[index].files?.minimumRecoveryTimeline = files.log.timeline
+        servers[index].files?.minimumRecoveryTimeline = files.wal.timeline
     }
 
     // MARK: synchronous_standby_names
@@ -239,7 +239,7 @@ extension ModelFleet {
             throw ModelFailure("synchronous_standby_names can't be \(names ?? "")")
         }
         servers[id.index].synchronousNames = names
-        servers[id.index].pendingRule = (rule, now + takes.inNanoseconds)
+        servers[id.index].pendingSyncRule = (rule, now + takes.inNanoseconds)
         servers[id.index].checkpointerReloadAt =
             servers[id.index].checkpointerReloadAt ?? now + max(takes, busy).inNanoseconds
         if !servers[id.index].hasPostmaster || takes == .zero { applySynchronousNames(id.index) }
@@ -251,8 +251,8 @@ extension ModelFleet {
     }
 
     private mutating func applySynchronousNames(_ index: Int) {
-        if let coming = servers[index].pendingRule { servers[index].rule = coming.rule }
-        servers[index].pendingRule = nil
+        if let coming = servers[index].pendingSyncRule { servers[index].syncRule = coming.rule }
+        servers[index].pendingSyncRule = nil
         reloadCheckpointer(index)
     }
 }

@@ -28,24 +28,24 @@ extension ModelFleet {
         if server.isFrozen { return .unresponsive("no answer in time") }
         guard server.phase.acceptsConnections else { return .starting }
         let recovery: RunningServer.Recovery =
-            server.phase == .primary ? .primary(position: server.end) : .standby(progress(of: id.index, files))
+            server.phase == .primary ? .primary(position: server.walEnd) : .standby(progress(of: id.index, files))
         return .running(
             RunningServer(
-                recovery: recovery, timeline: files.log.timeline, version: settings.version,
+                recovery: recovery, timeline: files.wal.timeline, version: settings.version,
                 postmasterStart: WallTime(microseconds: server.startedAt / 1000)))
     }
 
     private func progress(of index: Int, _ files: ModelFiles) -> StandbyProgress {
         let server = servers[index]
-        let upstream = server.receiver.connection == nil ? nil : server.upstream?.index
+        let upstream = server.receiver.connectionNumber == nil ? nil : server.upstream?.index
         let replayed =
             server.phase == .standby ? min(files.replayed, server.replayStalledAt ?? LSN(.max)) : files.replayed
         var progress = StandbyProgress(
-            received: server.receiver.hasReceived || upstream != nil ? files.log.end : nil, replayed: replayed,
+            received: server.receiver.hasReceived || upstream != nil ? files.wal.end : nil, replayed: replayed,
             replicationState: upstream == nil ? nil : "streaming", upstream: upstream.map { servers[$0].endpoint },
             latestUpstreamEnd: upstream.map { servers[$0].lsnHistory.position(at: now - link($0, index).latency) })
-        if settings.scansLocalWAL, progress.received == nil, files.log.end > replayed {
-            progress.endOfLocalWAL = files.log.end
+        if settings.scansLocalWAL, progress.received == nil, files.wal.end > replayed {
+            progress.endOfLocalWAL = files.wal.end
         }
         return progress
     }
@@ -60,7 +60,7 @@ extension ModelFleet {
     package func streams(of id: ServerID) -> [ModelStream]? {
         let server = servers[id.index]
         guard server.phase.acceptsConnections, !server.isFrozen else { return nil }
-        let words = server.phase == .primary ? server.rule.syncStates(server.senders) : server.senders.map { _ in "async" }
+        let words = server.phase == .primary ? server.syncRule.syncStates(server.senders) : server.senders.map { _ in "async" }
         return zip(server.senders, words).map { sender, word in
             ModelStream(
                 name: servers[sender.standby].name, isStreaming: sender.isStreaming, syncState: word,
@@ -72,7 +72,7 @@ extension ModelFleet {
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
         guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
         return SynchronousStatus(
-            names: servers[id.index].synchronousNames ?? "", commitLevel: "on", position: servers[id.index].end,
+            standbyNames: servers[id.index].synchronousNames ?? "", commitLevel: "on", position: servers[id.index].walEnd,
             streams: streams.map {
                 StandbyStream(
                     name: $0.name, isStreaming: $0.isStreaming, syncState: $0.syncState, written: $0.flushed,
@@ -94,13 +94,13 @@ extension ModelFleet {
     /// Returns the start of a running server's timeline, or nil on the first timeline.
     package func timelineStart(of id: ServerID) -> TimelineHistory.Row? {
         let server = servers[id.index]
-        guard server.phase.acceptsConnections, !server.isFrozen, let log = server.files?.log else { return nil }
+        guard server.phase.acceptsConnections, !server.isFrozen, let log = server.files?.wal else { return nil }
         return log.history.rows.last { $0.timeline < log.timeline }
     }
 
     /// Returns nil if the server has no history file for that timeline.
     package func history(of timeline: Timeline, on id: ServerID) -> TimelineHistory? {
-        guard let log = servers[id.index].files?.log, log.timeline == timeline else { return nil }
+        guard let log = servers[id.index].files?.wal, log.timeline == timeline else { return nil }
         return log.history
     }
 }

@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// One commit of the application.
 package struct ModelCommit: Sendable, Hashable {
-    package var writer: ModelWriter
+    package var writer: ModelPromotionID
     package var position: LSN
 }
 
@@ -25,16 +25,16 @@ extension ModelFleet {
 
     /// Returns the guaranteed commits that `id` does not have, which would be lost if it became the leader.
     package func lostCommits(on id: ServerID) -> [LostCommits] {
-        servers[id.index].files.map { lostCommits(in: $0.log) } ?? []
+        servers[id.index].files.map { lostCommits(in: $0.wal) } ?? []
     }
 
     func lostCommits(in log: ModelWAL) -> [LostCommits] {
         var lost: [LostCommits] = []
-        for (number, entry) in ledger.enumerated() where entry.guaranteed > .zero {
-            let writer = ModelWriter(number)
+        for (number, entry) in commitLedgers.enumerated() where entry.guaranteed > .zero {
+            let writer = ModelPromotionID(number)
             guard !log.contains(writer, upTo: entry.guaranteed) else { continue }
-            let held = log.branches.last { $0.writer == writer }?.end ?? .zero
-            lost.append(LostCommits(writer: writer, from: held, to: entry.guaranteed))
+            let held = log.branches.last { $0.promotionID == writer }?.end ?? .zero
+            lost.append(LostCommits(promotionID: writer, from: held, to: entry.guaranteed))
         }
         return lost
     }
@@ -42,18 +42,18 @@ extension ModelFleet {
     /// Withdraws the durability guarantee for all commits acknowledged so far, as when the operator abandons members or
     /// synchronous mode.
     package mutating func withdrawGuarantees() {
-        for number in ledger.indices { ledger[number].guaranteed = .zero }
+        for number in commitLedgers.indices { commitLedgers[number].guaranteed = .zero }
         for index in servers.indices { servers[index].isSynchronous = false }
     }
 
     /// Withdraws the guarantee for the commits that `id` lacks, after an operator has made it the leader. This includes
     /// commits that the former leader acknowledges until it detects the change.
     package mutating func abandonCommitsMissing(on id: ServerID) {
-        guard let log = servers[id.index].files?.log else { return }
-        for number in ledger.indices where ModelWriter(number) != servers[id.index].ownWriter {
-            let held = log.branches.last { $0.writer == ModelWriter(number) }?.end ?? .zero
-            ledger[number].guaranteed = min(ledger[number].guaranteed, held)
-            ledger[number].isAbandoned = true
+        guard let log = servers[id.index].files?.wal else { return }
+        for number in commitLedgers.indices where ModelPromotionID(number) != servers[id.index].ownPromotionID {
+            let held = log.branches.last { $0.promotionID == ModelPromotionID(number) }?.end ?? .zero
+            commitLedgers[number].guaranteed = min(commitLedgers[number].guaranteed, held)
+            commitLedgers[number].isAbandoned = true
         }
     }
 
@@ -66,19 +66,19 @@ extension ModelFleet {
     /// Makes one commit, which is either waiting or acknowledged. Returns nil if the server does not accept it.
     package mutating func commit(on id: ServerID, bytes: UInt64 = 200, at moment: Moment) -> ModelCommit? {
         advance(to: moment)
-        guard servers[id.index].phase == .primary, servers[id.index].canWrite, let log = servers[id.index].files?.log
+        guard servers[id.index].phase == .primary, servers[id.index].canWrite, let log = servers[id.index].files?.wal
         else { return nil }
         let position = LSN(log.end.rawValue + bytes)
         append(to: id.index, upTo: position)
         acknowledge(id.index)
-        return ModelCommit(writer: log.writer, position: position)
+        return ModelCommit(writer: log.promotionID, position: position)
     }
 
     package func isAcknowledged(_ commit: ModelCommit) -> Bool {
-        ledger[commit.writer.number].acknowledged >= commit.position
+        commitLedgers[commit.writer.number].acknowledged >= commit.position
     }
 
     package func contains(_ commit: ModelCommit, on id: ServerID) -> Bool {
-        servers[id.index].files?.log.contains(commit.writer, upTo: commit.position) ?? false
+        servers[id.index].files?.wal.contains(commit.writer, upTo: commit.position) ?? false
     }
 }

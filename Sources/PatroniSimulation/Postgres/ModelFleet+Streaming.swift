@@ -6,17 +6,17 @@ import PatroniSupport
 extension ModelFleet {
     /// Returns whether the replica `index` receives messages from its upstream.
     func isReceiving(_ index: Int) -> Bool {
-        guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index else {
+        guard let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index else {
             return false
         }
         return !servers[index].isFrozen && !servers[source].isFrozen && link(source, index).isOpen
-            && servers[source].senders.contains { $0.number == number }
+            && servers[source].senders.contains { $0.connectionNumber == number }
     }
 
     /// Returns whether the upstream receives the replica's feedback.
     func isReplying(_ sender: ModelSender, of index: Int) -> Bool {
         let standby = sender.standby
-        return servers[standby].receiver.connection == sender.number && servers[standby].phase.hasReceiver
+        return servers[standby].receiver.connectionNumber == sender.connectionNumber && servers[standby].phase.hasReceiver
             && !servers[standby].isFrozen && !servers[index].isFrozen && link(standby, index).isOpen
     }
 
@@ -32,7 +32,7 @@ extension ModelFleet {
         guard let source = servers[index].upstream?.index, source != index, servers[index].phase.hasReceiver,
             servers[source].phase.acceptsConnections, !servers[source].isFrozen, !servers[index].isFrozen,
             areLinked(index, source), let mine = servers[index].files, let theirs = servers[source].files,
-            mine.identifier == theirs.identifier
+            mine.systemIdentifier == theirs.systemIdentifier
         else { return nil }
         return source
     }
@@ -42,18 +42,18 @@ extension ModelFleet {
     func newTimeline(for index: Int) -> Timeline? {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
-            theirs.log.timeline > mine.knownTimeline
+            theirs.wal.timeline > mine.knownTimeline
         else { return nil }
-        return theirs.log.timeline
+        return theirs.wal.timeline
     }
 
     /// Returns whether a connection attempt by the replica would currently succeed.
     func canConnect(_ index: Int) -> Bool {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
-            mine.log.end >= servers[source].oldestRetainedLSN, mine.log.appearsToBePrefix(of: theirs.log)
+            mine.wal.end >= servers[source].oldestRetainedLSN, mine.wal.appearsToBePrefix(of: theirs.wal)
         else { return false }
-        return mine.log.isPrefix(of: theirs.log) || !isRecorded(mixingOf: index, with: source)
+        return mine.wal.isPrefix(of: theirs.wal) || !isRecorded(mixingOf: index, with: source)
     }
 
     private func isRecorded(mixingOf index: Int, with source: Int) -> Bool {
@@ -64,15 +64,15 @@ extension ModelFleet {
         guard canConnect(index), let source = servers[index].upstream?.index, var mine = servers[index].files,
             let theirs = servers[source].files
         else { return }
-        if !mine.log.isPrefix(of: theirs.log),
-            mine.log.differsOnlyInFirstRecord(from: theirs.log, firstRecord: Self.endOfRecoveryRecord)
+        if !mine.wal.isPrefix(of: theirs.wal),
+            mine.wal.differsOnlyInFirstRecord(from: theirs.wal, firstRecord: Self.endOfRecoveryRecordSize)
         {
             // The replica's newest timeline has only its first record, which contains no data, so the upstream's WAL
             // replaces it.
-            mine.log = theirs.log.upTo(mine.log.end)
-            servers[index].files?.log = mine.log
+            mine.wal = theirs.wal.upTo(mine.wal.end)
+            servers[index].files?.wal = mine.wal
         }
-        guard mine.log.isPrefix(of: theirs.log) else {
+        guard mine.wal.isPrefix(of: theirs.wal) else {
             mixedWALEvents.append(ModelMixedWAL(standby: ServerID(index), upstream: ServerID(source)))
             return
         }
@@ -81,8 +81,8 @@ extension ModelFleet {
         servers[index].files?.knownTimeline = max(mine.knownTimeline, theirs.knownTimeline)
         servers[source].senders.append(
             ModelSender(
-                standby: index, number: connectionCount, flushed: mine.log.end, replayed: mine.replayed, lastReply: now,
-                isStreaming: mine.log.end >= theirs.log.end))
+                standby: index, connectionNumber: connectionCount, flushed: mine.wal.end, replayed: mine.replayed, lastReply: now,
+                isStreaming: mine.wal.end >= theirs.wal.end))
     }
 
     /// Closes the replica's connection. Its next attempt is at `firstTry`.
@@ -92,7 +92,7 @@ extension ModelFleet {
     }
 
     mutating func dropSender(_ number: Int, of index: Int) {
-        guard let place = servers[index].senders.firstIndex(where: { $0.number == number }) else { return }
+        guard let place = servers[index].senders.firstIndex(where: { $0.connectionNumber == number }) else { return }
         let sender = servers[index].senders.remove(at: place)
         for slot in servers[index].slots.indices where servers[index].slots[slot].owner == sender.standby {
             servers[index].slots[slot].restartLSN = max(servers[index].slots[slot].restartLSN, sender.flushed)
@@ -103,21 +103,21 @@ extension ModelFleet {
     /// by its own timeout otherwise.
     mutating func dropClosedConnections() {
         for index in servers.indices where !servers[index].isFrozen {
-            if let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
-                !servers[source].senders.contains(where: { $0.number == number }), areLinked(index, source)
+            if let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index,
+                !servers[source].senders.contains(where: { $0.connectionNumber == number }), areLinked(index, source)
             {
                 servers[index].receiver.state = .idle(firstTry: now)
             }
             for sender in servers[index].senders
-            where servers[sender.standby].receiver.connection != sender.number && areLinked(index, sender.standby) {
-                dropSender(sender.number, of: index)
+            where servers[sender.standby].receiver.connectionNumber != sender.connectionNumber && areLinked(index, sender.standby) {
+                dropSender(sender.connectionNumber, of: index)
             }
         }
     }
 
     /// Returns whether all connected replicas have the last record. A stopping primary exits only then.
     func isReceivedByAll(_ index: Int) -> Bool {
-        let end = servers[index].end
+        let end = servers[index].walEnd
         return servers[index].senders.allSatisfy { $0.flushed >= end }
     }
 
@@ -139,12 +139,12 @@ extension ModelFleet {
     }
 
     /// Creates and drops the members' physical slots to match the given list.
-    package mutating func setSlots(_ wanted: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment) {
+    package mutating func setSlots(_ desired: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment) {
         advance(to: moment)
         guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return }
         let index = id.index
-        servers[index].slots.removeAll { slot in !wanted.contains { $0.name == slot.name } }
-        for (name, member) in wanted where !servers[index].slots.contains(where: { $0.name == name }) {
+        servers[index].slots.removeAll { slot in !desired.contains { $0.name == slot.name } }
+        for (name, member) in desired where !servers[index].slots.contains(where: { $0.name == name }) {
             let owner = servers.firstIndex { $0.name == member }
             servers[index].slots.append(
                 ModelSlot(name: name, owner: owner, restartLSN: servers[index].files?.checkpoint ?? .zero))

@@ -18,7 +18,7 @@ package struct ModelFleet: Sendable {
     var links: [Link]
     package internal(set) var now: Int64 = 0
     /// For each writer, the LSN up to which its commits are acknowledged.
-    var ledger: [Ledger] = []
+    var commitLedgers: [CommitLedger] = []
     /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
     package var guaranteesCommits = false
     package internal(set) var promotions: [ModelPromotion] = []
@@ -29,10 +29,10 @@ package struct ModelFleet: Sendable {
     var databaseCount = 0
     /// The server indexes, ordered so that each upstream precedes its replicas.
     var flowOrder: [Int]
-    let retryNanoseconds: Int64
-    let timeoutNanoseconds: Int64
+    let walRetryIntervalNanoseconds: Int64
+    let replicationTimeoutNanoseconds: Int64
 
-    struct Ledger: Sendable {
+    struct CommitLedger: Sendable {
         var acknowledged = LSN.zero
         var guaranteed = LSN.zero
         /// Whether an operator has promoted another server that did not have all of these commits.
@@ -44,8 +44,8 @@ package struct ModelFleet: Sendable {
         links = Array(repeating: Link(), count: members.count * members.count)
         flowOrder = Array(members.indices)
         self.settings = settings
-        retryNanoseconds = settings.retryInterval.inNanoseconds
-        timeoutNanoseconds = settings.replicationTimeout.inNanoseconds
+        walRetryIntervalNanoseconds = settings.retryInterval.inNanoseconds
+        replicationTimeoutNanoseconds = settings.replicationTimeout.inNanoseconds
     }
 
     package subscript(_ id: ServerID) -> ModelServer { servers[id.index] }
@@ -77,11 +77,11 @@ package struct ModelFleet: Sendable {
         guard target > now else { return }
         var event = nextEvent()
         while let (at, index, internalEvent) = event, at <= target {
-            flow(to: at)
+            advanceWAL(to: at)
             handle(internalEvent, index)
             event = nextEvent()
         }
-        flow(to: target)
+        advanceWAL(to: target)
     }
 
     /// The events that occur without a request from the agent.
@@ -110,11 +110,11 @@ package struct ModelFleet: Sendable {
         }
         for index in servers.indices where !servers[index].isFrozen {
             if let (at, internalEvent) = nextPhaseEvent(index) { consider(at, index, internalEvent) }
-            if let coming = servers[index].pendingRule { consider(coming.at, index, .syncRuleApplied) }
+            if let coming = servers[index].pendingSyncRule { consider(coming.at, index, .syncRuleApplied) }
             if let at = servers[index].checkpointerReloadAt { consider(at, index, .checkpointerReloaded) }
             if servers[index].phase.hasReceiver { nextReceiverEvent(index).map { consider($0.at, index, $0.turn) } }
             for sender in servers[index].senders where !isReplying(sender, of: index) {
-                consider(sender.lastReply + timeoutNanoseconds, index, .senderTimeout(sender.number))
+                consider(sender.lastReply + replicationTimeoutNanoseconds, index, .senderTimeout(sender.connectionNumber))
             }
         }
         return best
@@ -128,7 +128,7 @@ package struct ModelFleet: Sendable {
         case .stopping(_, let until): return (until, .checkpointed)
         case .waitingForSenders:
             if isReceivedByAll(index) { return (now, .exited) }
-            let end = servers[index].end
+            let end = servers[index].walEnd
             let late = servers[index].senders.filter { $0.flushed < end && isFlowing($0, from: index) }
             guard let slowest = late.map({ roundTrip(index, $0.standby) }).max() else { return nil }
             return (now + max(slowest, 1_000_000), .recheck)
@@ -138,7 +138,7 @@ package struct ModelFleet: Sendable {
 
     private func nextReceiverEvent(_ index: Int) -> (at: Int64, turn: InternalEvent)? {
         switch servers[index].receiver.state {
-        case .connected(_, let heard): return isReceiving(index) ? nil : (heard + timeoutNanoseconds, .receiverTimeout)
+        case .connected(_, let heard): return isReceiving(index) ? nil : (heard + replicationTimeoutNanoseconds, .receiverTimeout)
         case .idle(let first):
             let internalEvent: InternalEvent
             if canConnect(index) {
@@ -149,8 +149,8 @@ package struct ModelFleet: Sendable {
                 return nil
             }
             if first >= now { return (first, internalEvent) }
-            let tries = (now - first + retryNanoseconds - 1) / retryNanoseconds
-            return (first + tries * retryNanoseconds, internalEvent)
+            let tries = (now - first + walRetryIntervalNanoseconds - 1) / walRetryIntervalNanoseconds
+            return (first + tries * walRetryIntervalNanoseconds, internalEvent)
         }
     }
 
@@ -161,8 +161,8 @@ package struct ModelFleet: Sendable {
         case .checkpointed: finishShutdownCheckpoint(index)
         case .exited: terminate(index)
         case .syncRuleApplied:
-            if let coming = servers[index].pendingRule { servers[index].rule = coming.rule }
-            servers[index].pendingRule = nil
+            if let coming = servers[index].pendingSyncRule { servers[index].syncRule = coming.rule }
+            servers[index].pendingSyncRule = nil
         case .checkpointerReloaded: reloadCheckpointer(index)
         case .connect: connect(index)
         case .fetchHistory(let timeline): servers[index].files?.knownTimeline = timeline
@@ -207,16 +207,16 @@ package struct ModelPromotion: Sendable, Hashable {
     package var at: Moment
     package var timeline: Timeline
     package var position: LSN
-    package var writer: ModelWriter
+    package var promotionID: ModelPromotionID
     /// The latest promotion in the cluster, if the promoted server's WAL does not contain it.
-    package var missed: ModelWriter?
+    package var missedPromotion: ModelPromotionID?
     /// The guaranteed commits that the new primary does not have.
-    package var lost: [LostCommits]
+    package var lostCommits: [LostCommits]
 }
 
 /// Acknowledged commits that a server's WAL does not contain.
 package struct LostCommits: Sendable, Hashable {
-    package var writer: ModelWriter
+    package var promotionID: ModelPromotionID
     package var from: LSN
     package var to: LSN
 }

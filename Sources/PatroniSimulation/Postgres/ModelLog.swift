@@ -4,7 +4,7 @@ import PatroniClusterModel
 
 /// Identifies the promotion that wrote a range of WAL. Unlike PostgreSQL, it distinguishes two promotions that chose
 /// the same timeline ID.
-package struct ModelWriter: Sendable, Hashable {
+package struct ModelPromotionID: Sendable, Hashable {
     package let number: Int
     package init(_ number: Int) { self.number = number }
 }
@@ -12,7 +12,7 @@ package struct ModelWriter: Sendable, Hashable {
 /// A sequence of branches. Bootstrapping creates the first, and each promotion adds one.
 package struct ModelWAL: Sendable, Hashable {
     package struct Branch: Sendable, Hashable {
-        package var writer: ModelWriter
+        package var promotionID: ModelPromotionID
         package var timeline: Timeline
         package var start: LSN
         package var end: LSN
@@ -21,20 +21,20 @@ package struct ModelWAL: Sendable, Hashable {
     /// The branches. There is at least one, and each starts where the previous one ends.
     package private(set) var branches: [Branch]
 
-    package init(writer: ModelWriter, start: LSN) {
-        branches = [Branch(writer: writer, timeline: Timeline(1), start: start, end: start)]
+    package init(promotionID: ModelPromotionID, start: LSN) {
+        branches = [Branch(promotionID: promotionID, timeline: Timeline(1), start: start, end: start)]
     }
 
     private var last: Int { branches.count - 1 }
-    package var branch: Branch { branches[last] }
+    package var currentBranch: Branch { branches[last] }
     package var end: LSN { branches[last].end }
     package var timeline: Timeline { branches[last].timeline }
-    package var writer: ModelWriter { branches[last].writer }
+    package var promotionID: ModelPromotionID { branches[last].promotionID }
 
     mutating func extend(to position: LSN) { if position > branches[last].end { branches[last].end = position } }
 
-    mutating func begin(_ writer: ModelWriter, _ timeline: Timeline) {
-        branches.append(Branch(writer: writer, timeline: timeline, start: end, end: end))
+    mutating func begin(_ writer: ModelPromotionID, _ timeline: Timeline) {
+        branches.append(Branch(promotionID: writer, timeline: timeline, start: end, end: end))
     }
 
     /// Copies `other` up to `position`, which must not precede the end of this WAL.
@@ -49,8 +49,8 @@ package struct ModelWAL: Sendable, Hashable {
     /// Returns the part before `position`. A branch that starts exactly there is excluded.
     func upTo(_ position: LSN) -> ModelWAL {
         var cut = self
-        while cut.branches.count > 1, cut.branch.start >= position { cut.branches.removeLast() }
-        if position < cut.end { cut.branches[cut.last].end = max(position, cut.branch.start) }
+        while cut.branches.count > 1, cut.currentBranch.start >= position { cut.branches.removeLast() }
+        if position < cut.end { cut.branches[cut.last].end = max(position, cut.currentBranch.start) }
         return cut
     }
 
@@ -66,7 +66,7 @@ package struct ModelWAL: Sendable, Hashable {
         guard branches.count <= other.branches.count else { return false }
         for index in branches.indices {
             let (mine, theirs) = (branches[index], other.branches[index])
-            guard mine.writer == theirs.writer else { return false }
+            guard mine.promotionID == theirs.promotionID else { return false }
             if index == last { return mine.end <= theirs.end }
             guard mine.end == theirs.end else { return false }
         }
@@ -78,15 +78,15 @@ package struct ModelWAL: Sendable, Hashable {
     func differsOnlyInFirstRecord(from other: ModelWAL, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
         let theirs = other.branches[last]
-        return branches[last - 1].writer == other.branches[last - 1].writer && branch.timeline == theirs.timeline
-            && branch.start == theirs.start && end <= theirs.end && end.rawValue <= branch.start.rawValue + firstRecord
+        return branches[last - 1].promotionID == other.branches[last - 1].promotionID && currentBranch.timeline == theirs.timeline
+            && currentBranch.start == theirs.start && end <= theirs.end && end.rawValue <= currentBranch.start.rawValue + firstRecord
     }
 
     /// Returns the LSN up to which both are identical.
     func commonEnd(with other: ModelWAL) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
-            guard mine.writer == theirs.writer else { break }
+            guard mine.promotionID == theirs.promotionID else { break }
             common = min(mine.end, theirs.end)
             if mine.end != theirs.end { break }
         }
@@ -105,16 +105,16 @@ package struct ModelWAL: Sendable, Hashable {
 
     /// Returns whether the same writer started this timeline in both.
     func agrees(with other: ModelWAL, on timeline: Timeline) -> Bool {
-        branches.last { $0.timeline == timeline }?.writer == other.branches.last { $0.timeline == timeline }?.writer
+        branches.last { $0.timeline == timeline }?.promotionID == other.branches.last { $0.timeline == timeline }?.promotionID
     }
 
     /// Returns whether this WAL contains everything that `writer` wrote up to `position`.
-    package func contains(_ writer: ModelWriter, upTo position: LSN) -> Bool {
-        for branch in branches.reversed() where branch.writer == writer { return branch.end >= position }
+    package func contains(_ writer: ModelPromotionID, upTo position: LSN) -> Bool {
+        for branch in branches.reversed() where branch.promotionID == writer { return branch.end >= position }
         return false
     }
 
-    package func contains(_ writer: ModelWriter) -> Bool { branches.contains { $0.writer == writer } }
+    package func contains(_ writer: ModelPromotionID) -> Bool { branches.contains { $0.promotionID == writer } }
 
     /// The contents of PostgreSQL's history file: where each earlier timeline ended, and when its row was written. No
     /// two promotions happen at the same time.
@@ -122,7 +122,7 @@ package struct ModelWAL: Sendable, Hashable {
         var rows = branches.dropLast().map {
             TimelineHistory.Row(timeline: $0.timeline, switchpoint: $0.end, reason: "no recovery target specified")
         }
-        if !rows.isEmpty { rows[rows.count - 1].time = "promotion \(writer.number)" }
+        if !rows.isEmpty { rows[rows.count - 1].time = "promotion \(promotionID.number)" }
         return TimelineHistory(rows: rows)
     }
 

@@ -15,9 +15,9 @@ package struct ModelSettings: Sendable {
     package var writeRate: UInt64 = 4096
     /// How many bytes writes can run ahead of confirmations. Each client waits for its own commit, and the number of
     /// clients is limited.
-    package var window: UInt64 = 64 * 1024
+    package var maximumUnconfirmedBytes: UInt64 = 64 * 1024
     /// The bytes per second at which a replica catches up.
-    package var bandwidth: UInt64 = 50_000_000
+    package var catchUpRate: UInt64 = 50_000_000
     /// wal_retrieve_retry_interval.
     package var retryInterval: Duration = .seconds(5)
     /// wal_sender_timeout and wal_receiver_timeout.
@@ -33,7 +33,7 @@ package struct ModelSettings: Sendable {
 
 /// The contents of the data directory, as far as decisions depend on them.
 package struct ModelFiles: Sendable, Hashable {
-    package var identifier: SystemIdentifier
+    package var systemIdentifier: SystemIdentifier
     package var state: ControlState
     /// The start LSN of the latest checkpoint.
     package var checkpoint: LSN
@@ -41,7 +41,7 @@ package struct ModelFiles: Sendable, Hashable {
     /// A replica is consistent only after it has replayed up to this LSN.
     package var minimumRecoveryEnd = LSN.zero
     package var minimumRecoveryTimeline: Timeline?
-    package var log: ModelWAL
+    package var wal: ModelWAL
     package var replayed: LSN
     /// The highest timeline with a history file.
     package var knownTimeline: Timeline
@@ -103,17 +103,17 @@ struct ModelReceiver: Sendable {
     }
     var state = State.idle(firstTry: 0)
     /// WAL that arrived while the server was frozen. It is read as soon as the server resumes.
-    var unread: ModelWAL?
+    var bufferedWAL: ModelWAL?
     /// Whether any WAL has arrived since the server started.
     var hasReceived = false
 
-    var connection: Int? { if case .connected(let number, _) = state { number } else { nil } }
+    var connectionNumber: Int? { if case .connected(let number, _) = state { number } else { nil } }
 }
 
 /// The upstream's end of a replication connection, which is a row of pg_stat_replication.
 struct ModelSender: Sendable {
     var standby: Int
-    var number: Int
+    var connectionNumber: Int
     var flushed: LSN
     var replayed: LSN
     var lastReply: Int64
@@ -154,7 +154,7 @@ package struct ModelServer: Sendable {
     /// A stop request that takes effect when the server resumes.
     var pendingStop: StopMode?
     /// The writer of the branch that this server writes as a primary, or nil if another server wrote its WAL.
-    var ownWriter: ModelWriter?
+    var ownPromotionID: ModelPromotionID?
     /// When the postmaster was started.
     package internal(set) var startedAt: Int64 = 0
     /// The number of starts, which distinguishes one run of the server from the next.
@@ -162,8 +162,8 @@ package struct ModelServer: Sendable {
 
     /// The configured synchronous_standby_names, which queries report immediately. `rule` follows shortly afterwards.
     var synchronousNames: String?
-    var rule = ModelSyncRule.noStandbys
-    var pendingRule: (rule: ModelSyncRule, at: Int64)?
+    var syncRule = ModelSyncRule.noStandbys
+    var pendingSyncRule: (rule: ModelSyncRule, at: Int64)?
     /// Whether commits wait at all. Only the checkpointer changes it, when it rereads the configuration at
     /// `checkpointerReloadAt`.
     var commitsWait = false
@@ -184,9 +184,9 @@ package struct ModelServer: Sendable {
         lsnHistory = ModelLSNHistory(at: 0, .zero)
     }
 
-    package var end: LSN { files?.log.end ?? .zero }
+    package var walEnd: LSN { files?.wal.end ?? .zero }
     /// The newest timeline that the server has seen.
-    var newestTimeline: Timeline { files.map { max($0.knownTimeline, $0.log.timeline) } ?? Timeline(1) }
+    var newestTimeline: Timeline { files.map { max($0.knownTimeline, $0.wal.timeline) } ?? Timeline(1) }
     package var hasPostmaster: Bool { phase != .stopped }
     /// Whether the server can write to its disk.
     var canWrite: Bool { !isFrozen && !isDiskStalled }
@@ -194,19 +194,19 @@ package struct ModelServer: Sendable {
     // These methods mutate the server in place, because LSNs change at every step and copying a server is expensive.
 
     mutating func append(upTo end: LSN, at now: Int64) {
-        files?.log.extend(to: end)
+        files?.wal.extend(to: end)
         lsnHistory.record(at: now, end)
     }
 
     mutating func receive(_ log: ModelWAL, upTo end: LSN) {
-        files?.log.adopt(log, upTo: end)
+        files?.wal.adopt(log, upTo: end)
         receiver.hasReceived = true
     }
 
     /// Replays the received WAL. Returns false if nothing can be replayed.
     mutating func replay() -> Bool {
         guard canWrite, let replayed = files?.replayed else { return false }
-        let end = end
+        let end = walEnd
         guard end >= replayed else { return false }
         files?.replayed = end
         return true

@@ -27,7 +27,7 @@ struct ReplayHistoryCommand: ParsableCommand {
 
     func run() throws {
         let plan = HistoryPlan(seed: seed, mode: mode)
-        Output.line("\(plan.members.count) members, \(plan.mode.rawValue), \(plan.dynamic.text())")
+        Output.line("\(plan.members.count) members, \(plan.mode.rawValue), \(plan.dynamicConfiguration.text())")
         let begin = Moment(nanoseconds: 1_000_000_000_000)
         let result = History.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
             Output.line(TraceFormat.line(at - begin, actor, text))
@@ -60,14 +60,14 @@ enum TraceFormat {
 
 extension Statistics {
     func line(seconds: Double, processor: Double) -> String {
-        let hours = simulated.inSeconds / 3600
+        let hours = simulatedTime.inSeconds / 3600
         let rate = processor > 0 ? hours / (processor / 60) : 0
         return
             "\(histories) histories, \((hours * 10).rounded() / 10) cluster-hours, \(cycles) turns, \(events) events, "
-            + "\(jobs) jobs, \(faults) faults, \(commands) commands, \(promotions) promotions, \(copies) copies, "
-            + "\(fencings) fencings, \(halts) halts, longest healing \(longestRecovery.inSeconds.rounded()) s; "
+            + "\(executorJobs) jobs, \(faults) faults, \(commands) commands, \(promotions) promotions, \(baseBackups) copies, "
+            + "\(fencings) fencings, \(agentHalts) halts, longest healing \(longestRecovery.inSeconds.rounded()) s; "
             + "\((seconds * 10).rounded() / 10) s, \((processor * 10).rounded() / 10) CPU seconds, "
-            + "\(rate.rounded()) cluster-hours per CPU minute; trace \(String(hash, radix: 16))"
+            + "\(rate.rounded()) cluster-hours per CPU minute; trace \(String(traceHash, radix: 16))"
     }
 }
 

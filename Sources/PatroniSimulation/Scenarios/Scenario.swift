@@ -25,7 +25,7 @@ struct Scenario {
         question = all.first ?? ""
         lines = Array(all.prefix { $0 != Self.separator })
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
-        plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
+        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
         plan.hasFencer = true
         plan.usesTypicalValues = true
         plan.startsTogether = false
@@ -42,7 +42,7 @@ struct Scenario {
         case "members":
             plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: Int(words[1]) ?? 3)
         case "until": until = .seconds(Int(words[1]) ?? 240)
-        case "settings": plan.dynamic.apply(patch: try Self.object(words[1]))
+        case "settings": plan.dynamicConfiguration.apply(patch: try Self.object(words[1]))
         case "tags":
             let parts = words[1].split(separator: " ", maxSplits: 1).map(String.init)
             guard let member = plan.members.indices.first(where: { Self.name($0) == parts.first }), parts.count == 2

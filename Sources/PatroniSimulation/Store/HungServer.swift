@@ -34,17 +34,17 @@ struct ModelDCSResponse<Value: Sendable>: Sendable {
 
 /// The DCS server that a member's client uses.
 struct DCSLink {
-    static let servers = 3
+    static let serverCount = 3
 
     private(set) var server: Int
     /// Increases whenever the client switches servers.
-    private(set) var generation = 0
+    private(set) var serverSwitchCount = 0
     /// The number of DCS leader elections seen in responses.
     private(set) var electionCount = 0
     private var highestTerm: Int?
 
     /// Members start with different servers.
-    init(member: Int) { server = member % Self.servers }
+    init(member: Int) { server = member % Self.serverCount }
 
     mutating func observeTerm(_ term: Int) {
         // An isolated server still reports an old term, which is ignored.
@@ -55,8 +55,8 @@ struct DCSLink {
 
     mutating func switchServer(from number: Int) {
         guard server == number else { return }
-        server = (server + 1) % Self.servers
-        generation += 1
+        server = (server + 1) % Self.serverCount
+        serverSwitchCount += 1
     }
 }
 
@@ -73,7 +73,7 @@ extension World {
         guard dcsFaults.hung == nil else { return }
         let leader = dcs.cluster.leader?.name
         let user = members.first { ($0.name == leader) == ofLeader && $0.incarnation != nil } ?? members[0]
-        let number = user.incarnation?.link.server ?? user.index % DCSLink.servers
+        let number = user.incarnation?.link.server ?? user.index % DCSLink.serverCount
         dcsFaults.hung = HungServer(number: number, dcs: dcs, term: dcsFaults.term, wasLeader: led, fault: fault)
         guard led else { return }
         // The next DCS leader gives every session its full TTL.

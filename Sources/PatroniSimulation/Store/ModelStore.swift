@@ -8,7 +8,7 @@ import PatroniSupport
 /// Keeps a cluster's keys as etcd does: strings with revisions, some of which are attached to a session.
 struct ModelDCS {
     private var keys: [String: StoredKey] = [:]
-    private var created: [String: Int64] = [:]
+    private var creationRevisions: [String: Int64] = [:]
     /// The last change of every key, including deleted ones, for streams that start later.
     private var lastEvents: [String: KeyEvent] = [:]
     private(set) var revision: Int64 = 1
@@ -101,7 +101,7 @@ struct ModelDCS {
             case .value(let value): found?.value == value
             }
         guard holds else {
-            return .refused(found.map { ExistingKey($0, creationRevision: created[write.key] ?? 0) }, wasRepeated: false)
+            return .refused(found.map { ExistingKey($0, creationRevision: creationRevisions[write.key] ?? 0) }, wasRepeated: false)
         }
         for case .put(_, _, let session) in write.operations where !isAlive(session) { return .sessionLost }
         let hasChanged = change { dcs in
@@ -131,7 +131,7 @@ struct ModelDCS {
         let before = keys[key]
         if before == nil, stored == nil { return }
         keys[key] = stored
-        if stored == nil { created[key] = nil } else if before == nil { created[key] = revision }
+        if stored == nil { creationRevisions[key] = nil } else if before == nil { creationRevisions[key] = revision }
         let event = KeyEvent(key, revision, stored)
         lastEvents[key] = event
         changed.append((event, before?.value))

@@ -64,22 +64,22 @@ extension World {
         guard !changes.isEmpty else { return }
         let message = KeyWatchMessage.events(changes.map(\.event))
         for member in members {
-            guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.stream.isOpen else { continue }
-            if isHung(incarnation.stream.server) { incarnation.stream.isStuck = true } else { send([message], to: incarnation) }
+            guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.watchStream.isOpen else { continue }
+            if isHung(incarnation.watchStream.server) { incarnation.watchStream.isStuck = true } else { send([message], to: incarnation) }
         }
     }
 
     /// Schedules the next session expiry, because sessions expire even without requests. One alarm is enough, and it is
     /// set again if it fires too early.
     private func scheduleExpiry() {
-        guard let next = dcs.nextExpiry, nextExpiry == nil || next < nextExpiry ?? next else { return }
-        nextExpiry = next
+        guard let next = dcs.nextExpiry, nextSessionExpiry == nil || next < nextSessionExpiry ?? next else { return }
+        nextSessionExpiry = next
         at(next) { self.expireSessions(planned: next) }
     }
 
     private func expireSessions(planned: Moment) {
-        guard nextExpiry == planned else { return }
-        nextExpiry = nil
+        guard nextSessionExpiry == planned else { return }
+        nextSessionExpiry = nil
         if dcsFaults.isDown { return }
         mutateDCS { _ in }
     }

@@ -18,12 +18,12 @@ struct CatalogQuery {
     func database(named name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
         -> CatalogSnapshot.Database?
     {
-        guard var database = try await decode(CatalogSnapshot.Database.self, Self.database, [])?.first,
+        guard var database = try await decode(CatalogSnapshot.Database.self, Self.databaseQuery, [])?.first,
             let relations = try await decode(
-                CatalogSnapshot.Relation.self, Self.relations,
-                [Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.number)), forkXID.map(String.init)]),
+                CatalogSnapshot.Relation.self, Self.relationsQuery,
+                [Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.fileNumber)), forkXID.map(String.init)]),
             let types = try await decode(
-                CatalogSnapshot.DataType.self, Self.types,
+                CatalogSnapshot.DataType.self, Self.typesQuery,
                 [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])
         else { return nil }
         (database.name, database.relations, database.types) = (name, relations, types)
@@ -66,13 +66,13 @@ struct CatalogQuery {
     }
 
     /// Frozen rows keep their `xmin`, which can appear to be in the future after a wraparound.
-    private static func isBeforeFork(_ alias: String, forkXID: String = "$3") -> String {
+    private static func beforeForkCondition(_ alias: String, forkXID: String = "$3") -> String {
         "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age(\(forkXID)::xid), false)"
     }
 
     private static func root(_ oid: String) -> String { "coalesce(pg_partition_root(\(oid))::oid, \(oid))" }
 
-    private static let database = """
+    private static let databaseQuery = """
         SELECT d.oid::int8 AS oid, '' AS name, pg_encoding_to_char(d.encoding) AS encoding,
          CASE WHEN pg_encoding_max_length(d.encoding) = 1 AND d.encoding <> 0 THEN '[]'::json END AS characters,
          pg_relation_filenode('pg_class')::int8 AS "classFile", '[]'::json AS relations, '[]'::json AS types,
@@ -80,11 +80,11 @@ struct CatalogQuery {
         FROM pg_database d WHERE d.datname = current_database()
         """
 
-    private static let relations = """
+    private static let relationsQuery = """
         SELECT c.oid::int8 AS oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname) AS name,
          c.relkind::text AS kind, f.space::int8 AS tablespace, f.file::int8 AS file,
          (c.ctid::text::point)[0]::int8 AS block, (c.ctid::text::point)[1]::int8 AS offset,
-         \(isBeforeFork("c")) AND a.unchanged AND (k.indkey IS NULL OR k.unchanged) AS "isUnchanged",
+         \(beforeForkCondition("c")) AND a.unchanged AND (k.indkey IS NULL OR k.unchanged) AS "isUnchanged",
          c.relam = 2 AS "isHeap", r.root::int8 AS root, c.relhassubclass AS "hasChildren",
          ARRAY(SELECT DISTINCT (CASE WHEN source = r.root THEN target ELSE source END)::int8
           FROM (SELECT \(root("conrelid")), \(root("confrelid")) FROM pg_constraint
@@ -100,13 +100,13 @@ struct CatalogQuery {
         JOIN pg_namespace n ON n.oid = c.relnamespace
         CROSS JOIN LATERAL (SELECT \(root("c.oid"))) r (root)
         LEFT JOIN LATERAL (
-         SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] AS indkey, \(isBeforeFork("i")) AS unchanged,
+         SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] AS indkey, \(beforeForkCondition("i")) AS unchanged,
           CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident ELSE false END AS identity
          FROM pg_index i
          WHERE i.indrelid = c.oid AND (i.indisprimary OR i.indisreplident) AND i.indimmediate AND i.indisvalid
          ORDER BY identity DESC LIMIT 1) k ON true
         CROSS JOIN LATERAL (
-         SELECT coalesce(bool_and(\(isBeforeFork("t"))), true) AS unchanged, coalesce(json_agg(json_build_object(
+         SELECT coalesce(bool_and(\(beforeForkCondition("t"))), true) AS unchanged, coalesce(json_agg(json_build_object(
           'name', quote_ident(attname), 'type', atttypid::int8, 'length', attlen, 'alignment', \(alignment("attalign")),
           'isDropped', attisdropped, 'isGenerated', attgenerated <> '', 'isIdentityAlways', attidentity = 'a',
           'isKey', coalesce(attnum = ANY (k.indkey), false),
@@ -122,7 +122,7 @@ struct CatalogQuery {
           WHERE rngtypid = t.oid OR to_jsonb(r) ->> 'rngmultitypid' = t.oid::text), 0) END
         """
 
-    private static let types = """
+    private static let typesQuery = """
         WITH RECURSIVE used (oid) AS (
          SELECT unnest($1::oid[]) UNION SELECT \(innerType) FROM used JOIN pg_type t USING (oid))
         SELECT t.oid::int8 AS oid, format_type(t.oid, -1) AS name, t.typlen AS length,
@@ -133,7 +133,7 @@ struct CatalogQuery {
           WHEN (SELECT array_agg(prosrc ORDER BY prosrc) FROM pg_proc WHERE oid IN (t.typinput, t.typoutput)
            AND prolang = 12) = '{textin,textout}' THEN 'text' ELSE 'base' END AS kind,
          ARRAY(SELECT json_build_object('oid', oid::int8, 'text', enumlabel) FROM pg_enum WHERE enumtypid = t.oid) AS labels,
-         EXISTS (SELECT FROM pg_enum e WHERE enumtypid = t.oid AND NOT \(isBeforeFork("e", forkXID: "$2"))) AS "hasNewLabels"
+         EXISTS (SELECT FROM pg_enum e WHERE enumtypid = t.oid AND NOT \(beforeForkCondition("e", forkXID: "$2"))) AS "hasNewLabels"
         FROM used JOIN pg_type t USING (oid)
         """
 }

@@ -25,33 +25,33 @@ struct LostWALRepository: Sendable {
     }
 
     /// Returns all readable entries, newest first.
-    func all() -> [(folder: FilePath, tail: LostTail)] {
+    func all() -> [(folder: FilePath, tail: DivergedWAL)] {
         directories.compactMap { directory in Self.readRecord(in: directory).map { (directory, $0) } }.sorted {
-            $0.tail.at > $1.tail.at
+            $0.tail.discardedAt > $1.tail.discardedAt
         }
     }
 
     /// Returns a placeholder entry for each directory whose record is missing or damaged.
-    func unreadable(member: MemberName) -> [LostTail] {
+    func unreadableRecords(member: MemberName) -> [DivergedWAL] {
         directories.compactMap { directory in
             let parts = directory.fileName.split(separator: "-")
             guard parts.count == 3, let timeline = UInt32(parts[1]), let fork = UInt64(parts[2], radix: 16),
                 Self.readRecord(in: directory) == nil
             else { return nil }
-            var tail = LostTail(
-                member: member, at: WallTime(microseconds: 0), timeline: Timeline(timeline), fork: LSN(fork))
-            tail.problems = ["could not read \"\(directory)/\(Self.recordFile)\""]
-            return tail
+            var divergedWAL = DivergedWAL(
+                member: member, discardedAt: WallTime(microseconds: 0), commonTimeline: Timeline(timeline), forkLSN: LSN(fork))
+            divergedWAL.problems = ["could not read \"\(directory)/\(Self.recordFile)\""]
+            return divergedWAL
         }
     }
 
-    static func readRecord(in directory: FilePath) -> LostTail? {
+    static func readRecord(in directory: FilePath) -> DivergedWAL? {
         guard let bytes = try? FileReading.bytes(directory.appending(recordFile), limit: 64 << 20),
-            var tail = LostTail(json: try? JSON.parse(bytes))
+            var divergedWAL = DivergedWAL(json: try? JSON.parse(bytes))
         else { return nil }
         // The directory might have been moved.
-        if tail.directory != nil { tail.directory = directory.string }
-        return tail
+        if divergedWAL.directory != nil { divergedWAL.directory = directory.string }
+        return divergedWAL
     }
 
     private var directories: [FilePath] {
@@ -63,7 +63,7 @@ struct LostWALRepository: Sendable {
     }
 
     /// Returns the first writable root directory, after removing the remains of interrupted attempts from it.
-    func prepare() throws(FileError) -> FilePath {
+    func prepareWritableRoot() throws(FileError) -> FilePath {
         var problem: FileError?
         for root in roots {
             do throws(FileError) {
@@ -81,21 +81,21 @@ struct LostWALRepository: Sendable {
     /// Writes an entry and returns the tail as stored. `files` lists the file names in `wal` and the number of bytes to
     /// copy from each.
     func write(
-        _ tail: LostTail, _ tables: CatalogFiles?, in root: FilePath, _ files: [(name: String, count: Int)],
+        _ divergedWAL: DivergedWAL, _ tables: CatalogFiles?, in root: FilePath, _ files: [(name: String, count: Int)],
         from wal: FilePath,
         _ permission: JobToken = JobToken()
     )
         throws(FileError)
-        -> LostTail
+        -> DivergedWAL
     {
-        let parts = tail.at.parts()
+        let parts = divergedWAL.discardedAt.parts()
         let day = "\(parts.year.padded(4))\(parts.month.padded(2))\(parts.day.padded(2))"
         let name =
             "\(day)T\(parts.hour.padded(2))\(parts.minute.padded(2))\(parts.second.padded(2))"
-            + "-\(tail.timeline)-\(String(tail.fork.rawValue, radix: 16, uppercase: true))"
+            + "-\(divergedWAL.commonTimeline)-\(String(divergedWAL.forkLSN.rawValue, radix: 16, uppercase: true))"
         let (directory, temporary) = (root.appending(name), root.appending("\(name)\(Self.unfinishedSuffix)"))
-        var tail = tail
-        tail.directory = files.isEmpty ? nil : directory.string
+        var divergedWAL = divergedWAL
+        divergedWAL.directory = files.isEmpty ? nil : directory.string
         do throws(FileError) {
             try FileTree.remove(temporary)
             try FileTree.create(temporary)
@@ -104,20 +104,20 @@ struct LostWALRepository: Sendable {
                 try FileCopy.create(temporary.appending(file.name), from: wal.appending(file.name), first: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try AtomicFile.write(temporary.appending(Self.recordFile), tail.json.text(.spaced) + "\n")
+            try AtomicFile.write(temporary.appending(Self.recordFile), divergedWAL.json.text(.spaced) + "\n")
             try FileTree.remove(directory)
             try DurableFile.move(temporary, to: directory)
         } catch {
             try? FileTree.remove(temporary)
             throw error
         }
-        return tail
+        return divergedWAL
     }
 
     /// Replaces the metadata of a tail whose WAL is already stored.
-    static func rewrite(_ tail: LostTail, _ tables: CatalogFiles, in directory: FilePath) throws(FileError) {
+    static func rewrite(_ divergedWAL: DivergedWAL, _ tables: CatalogFiles, in directory: FilePath) throws(FileError) {
         try tables.write(in: directory)
-        try AtomicFile.write(directory.appending(recordFile), tail.json.text(.spaced) + "\n")
+        try AtomicFile.write(directory.appending(recordFile), divergedWAL.json.text(.spaced) + "\n")
     }
 
     // MARK: limits
@@ -127,8 +127,8 @@ struct LostWALRepository: Sendable {
     func trim(_ limit: Int, days: Int, room: Int = 0, now: WallTime) -> [String] {
         var messages: [String] = []
         var remaining = max(0, limit - room)
-        for (directory, tail) in all() {
-            if now - tail.at > .seconds(days * 86400) {
+        for (directory, divergedWAL) in all() {
+            if now - divergedWAL.discardedAt > .seconds(days * 86400) {
                 if (try? FileTree.remove(directory)) != nil {
                     messages.append("removed \(directory): it is older than \(days) days")
                 }
@@ -140,12 +140,12 @@ struct LostWALRepository: Sendable {
                 continue
             }
             remaining = 0
-            guard tail.directory != nil else { continue }
+            guard divergedWAL.directory != nil else { continue }
             do throws(FileError) {
-                var tail = tail
-                tail.directory = nil
-                tail.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try AtomicFile.write(directory.appending(Self.recordFile), tail.json.text(.spaced) + "\n")
+                var divergedWAL = divergedWAL
+                divergedWAL.directory = nil
+                divergedWAL.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
+                try AtomicFile.write(directory.appending(Self.recordFile), divergedWAL.json.text(.spaced) + "\n")
                 for name in try FileReading.names(in: directory) where name != Self.recordFile {
                     try FileTree.remove(directory.appending(name))
                 }

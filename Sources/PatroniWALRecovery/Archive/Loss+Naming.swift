@@ -4,12 +4,12 @@ import PatroniClusterModel
 import PatroniPostgres
 import PatroniWAL
 
-extension Loss {
+extension LossSummary {
     init(_ found: CommittedRows, _ names: TableNames) {
         self.init()
-        transactions = found.transactions
-        catalogueChanges = found.catalogChanges
-        prepared = found.prepared
+        transactionCount = found.transactions
+        catalogChangeCount = found.catalogChanges
+        preparedTransactionCount = found.prepared
         (firstCommit, lastCommit) = (found.firstCommit, found.lastCommit)
         let naming = RelationNameResolver(committed: found, names: names)
         var tables: [RelationNameResolver.QualifiedTable: LostRows] = [:]
@@ -60,7 +60,7 @@ struct RelationNameResolver {
         self.committed = committed
         self.names = names
         entries = Dictionary(
-            committed.classRows.filter { $0.file != 0 }.map { (.init(database: $0.database, number: $0.file), $0) },
+            committed.classRows.filter { $0.file != 0 }.map { (.init(database: $0.database, oid: $0.file), $0) },
             uniquingKeysWith: { first, _ in first })
     }
 
@@ -69,7 +69,7 @@ struct RelationNameResolver {
     }
 
     private func entry(of file: RelationFile) -> PgClassRow? {
-        entries[.init(database: file.database, number: file.number)]
+        entries[.init(database: file.database, oid: file.fileNumber)]
     }
 
     /// Returns the table's OID, or nil if it is unknown.
@@ -81,7 +81,7 @@ struct RelationNameResolver {
     func isNew(_ file: RelationFile) -> Bool {
         guard committed.newFiles.contains(file) else { return false }
         guard let entry = entry(of: file) else { return true }
-        return names.tables[.init(database: entry.database, number: entry.oid)] == nil
+        return names.tables[.init(database: entry.database, oid: entry.oid)] == nil
     }
 
     /// Returns the user table that the file stores, or nil for a system catalog or an auxiliary relation such as an
@@ -92,11 +92,11 @@ struct RelationNameResolver {
             return entry.isTable ? qualifiedTable(entry, file.database) : nil
         }
         let database = names.databases[file.database] ?? "database \(file.database)"
-        guard let entry = entry(of: file) else { return QualifiedTable(database: database, table: "file \(file.number)") }
+        guard let entry = entry(of: file) else { return QualifiedTable(database: database, table: "file \(file.fileNumber)") }
         guard entry.kind == "r" || entry.kind == "m" else { return nil }
-        let table = CommittedRows.Table(database: entry.database, number: entry.oid)
+        let table = CommittedRows.Table(database: entry.database, oid: entry.oid)
         if let known = names.tables[table] { return qualifiedTable(known, file.database) }
-        let schema = names.schemas[.init(database: entry.database, number: entry.schema)]
+        let schema = names.schemas[.init(database: entry.database, oid: entry.schema)]
         let name = SQLQuoting.identifierIfNeeded(entry.name)
         return QualifiedTable(database: database, table: schema.map { "\($0).\(name)" } ?? name)
     }

@@ -22,7 +22,7 @@ package struct LossDecoderProgram {
         if score >= 0 { Output.write("1000", to: score) }
         let time = SystemTime()
         var (buffer, lastWrite) = ([UInt8](), time.now)
-        TailDecoder.decode(directory) { event in
+        DivergedWALDecoder.decode(directory) { event in
             let isOverdue = event == .progress && time.now - lastWrite > .seconds(1)
             if event == .progress, !isOverdue { return }
             buffer += event.line.utf8

@@ -18,7 +18,7 @@ package final class LostWALKeeper {
     private let log: Logger
 
     /// The most recent loss, if it could not be written to disk.
-    private var unwrittenLoss: LostTail?
+    private var unwrittenLoss: DivergedWAL?
     /// Whether the server was the primary of timeline 1 before it was last started as a replica.
     private var wasFirstPrimary = false
 
@@ -46,21 +46,21 @@ package final class LostWALKeeper {
 
     package func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async {
         guard let server = try? await instance.server() else { return }
-        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
-        switch await rewind.fork(from: leader, by: time.now + .seconds(10)) {
+        let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
+        switch await rewind.findFork(from: leader, by: time.now + .seconds(10)) {
         case .none: log.info("nothing is lost: all that this member has is part of the history of \(name)")
         case .unknown(let reason): log.warning("whether transactions are lost is not known: \(reason)")
         case .at(let fork):
-            let tail = await DivergedWALPreserver(server: server, logger: log, time: time).preserve(
-                fork, names: rewind.sourceConnection(leader))
-            unwrittenLoss = tail.isPersisted ? nil : tail
-            logSummary(of: tail)
+            let divergedWAL = await DivergedWALPreserver(server: server, logger: log, time: time).preserve(
+                fork, catalogServer: rewind.sourceConnection(leader))
+            unwrittenLoss = divergedWAL.isPersisted ? nil : divergedWAL
+            logSummary(of: divergedWAL)
         }
     }
 
     /// Keeps `tail` in memory for ``losses(by:)`` if it could not be written to disk.
-    package func retainIfUnwritten(_ tail: LostTail) {
-        if !tail.isPersisted { unwrittenLoss = tail }
+    package func retainIfUnwritten(_ divergedWAL: DivergedWAL) {
+        if !divergedWAL.isPersisted { unwrittenLoss = divergedWAL }
     }
 
     package func serverWillStart(_ server: LocalServer, asReplica: Bool) async {
@@ -74,7 +74,7 @@ package final class LostWALKeeper {
         Task {
             wasFirstPrimary = false
             guard let server = try? await instance.server() else { return }
-            await DivergedWALPreserver(server: server, logger: log, time: time).recordRestart()
+            await DivergedWALPreserver(server: server, logger: log, time: time).recordLosslessRestart()
         }
     }
 
@@ -84,30 +84,30 @@ package final class LostWALKeeper {
         guard let control = try? await instance.controlData.read(by: time.now + .seconds(1)),
             control.timeline == Timeline(1), control.state == .shutDown || control.state == .inProduction
         else { return false }
-        return await offPool { !FileReading.exists(server.files.data.appending("backup_label")) }
+        return await offPool { !FileReading.exists(server.files.dataDirectory.appending("backup_label")) }
     }
 
-    private func logSummary(of tail: LostTail) {
-        guard let loss = tail.loss, !loss.isEmpty else {
-            if tail.loss == nil { log.warning("\(tail.summary)") } else { log.info("\(tail.summary)") }
+    private func logSummary(of divergedWAL: DivergedWAL) {
+        guard let loss = divergedWAL.loss, !loss.isEmpty else {
+            if divergedWAL.loss == nil { log.warning("\(divergedWAL.summary)") } else { log.info("\(divergedWAL.summary)") }
             return
         }
         let tables = loss.tables.prefix(10).map { "\($0)" }
         let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
-        log.warning("\(tail.summary). \((tables + more).joined(separator: "; "))")
-        if let directory = tail.directory { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
-        for problem in tail.problems { log.warning("lost transactions: \(problem)") }
+        log.warning("\(divergedWAL.summary). \((tables + more).joined(separator: "; "))")
+        if let directory = divergedWAL.directory { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
+        for problem in divergedWAL.problems { log.warning("lost transactions: \(problem)") }
     }
 
     // MARK: reporting
 
-    package func losses(by deadline: Moment) async -> [LostTail] {
+    package func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] {
         await resolveTableNames()
         let (settings, name) = (instance.settings, instance.name)
         let wal = settings.dataDirectory.appending("pg_wal")
-        let written = await offPool(by: deadline, time: time) { () -> [LostTail] in
+        let written = await offPool(by: deadline, time: time) { () -> [DivergedWAL] in
             let kept = LostWALRepository(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
-            return kept.all().map(\.tail) + kept.unreadable(member: name)
+            return kept.all().map(\.tail) + kept.unreadableRecords(member: name)
         }
         return [unwrittenLoss].compactMap { $0 } + (written ?? [])
     }
@@ -116,14 +116,14 @@ package final class LostWALKeeper {
     package func lostChanges(by deadline: Moment) async -> [LostChanges] {
         var all: [LostChanges] = []
         var remainingBytes = 4 << 20
-        for tail in await losses(by: deadline) where tail.loss?.isEmpty != true {
-            var (parser, collector) = (LossEventParser(), LostChangesCollector(tail))
-            for await bytes in LossDecoderProcess.stream(tail) {
+        for divergedWAL in await divergedWALRecords(by: deadline) where divergedWAL.loss?.isEmpty != true {
+            var (parser, collector) = (LossEventParser(), LostChangesCollector(divergedWAL))
+            for await bytes in LossDecoderProcess.stream(divergedWAL) {
                 for event in parser.parse(bytes) { collector.add(event) }
                 remainingBytes -= bytes.count
-                if remainingBytes < collector.overhead || time.now >= deadline { break }
+                if remainingBytes < collector.setupOverheadBytes || time.now >= deadline { break }
             }
-            remainingBytes -= collector.overhead
+            remainingBytes -= collector.setupOverheadBytes
             all.append(collector.finish(interruption: "not all transactions are shown; use a newer patronictl"))
         }
         return all

@@ -70,7 +70,7 @@ struct TableNames: Sendable, Hashable {
             files = Set(rows.rows.keys).union(rows.removedFiles).union(rows.otherFiles)
                 .filter { $0.database == database }.sorted()
             let entries = rows.classRows.filter { $0.database == database }
-            tables = Set(rows.truncated.filter { $0.database == database }.map(\.number)).union(entries.map(\.oid))
+            tables = Set(rows.truncated.filter { $0.database == database }.map(\.oid)).union(entries.map(\.oid))
                 .sorted()
             schemas = Set(entries.map(\.schema)).sorted()
         }
@@ -83,17 +83,17 @@ struct TableNames: Sendable, Hashable {
         try await connection.execute(CatalogQuery.sessionSetup, by: deadline)
         for row in try await connection.query(
             Self.byFileQuery,
-            [CatalogQuery.arrayLiteral(lookup.files.map(\.tablespace)), CatalogQuery.arrayLiteral(lookup.files.map(\.number))],
+            [CatalogQuery.arrayLiteral(lookup.files.map(\.tablespace)), CatalogQuery.arrayLiteral(lookup.files.map(\.fileNumber))],
             by: deadline)
         {
-            let file = RelationFile(tablespace: row.oid("space"), database: database, number: row.oid("file"))
+            let file = RelationFile(tablespace: row.oid("space"), database: database, fileNumber: row.oid("file"))
             files[file] = Entry(row)
         }
         for row in try await connection.query(Self.byOIDQuery, [CatalogQuery.arrayLiteral(lookup.tables)], by: deadline) {
-            tables[.init(database: database, number: row.oid("number"))] = Entry(row)
+            tables[.init(database: database, oid: row.oid("number"))] = Entry(row)
         }
         for row in try await connection.query(Self.schemasQuery, [CatalogQuery.arrayLiteral(lookup.schemas)], by: deadline) {
-            schemas[.init(database: database, number: row.oid("number"))] = row["name"]
+            schemas[.init(database: database, oid: row.oid("number"))] = row["name"]
         }
         let name = databases[database] ?? ""
         if let definitions = try await CatalogQuery(connection: connection, deadline: deadline).database(

@@ -7,7 +7,7 @@ import PatroniPostgres
 import PatroniWAL
 import SystemPackage
 
-enum TailDecoder {
+enum DivergedWALDecoder {
     /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
     /// blocks.
     static func decode(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) {
@@ -16,13 +16,13 @@ enum TailDecoder {
     }
 
     private static func read(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) throws {
-        guard let tail = LostWALRepository.readRecord(in: directory), let begin = tail.begin, let end = tail.end else {
+        guard let divergedWAL = LostWALRepository.readRecord(in: directory), let begin = divergedWAL.preservedStartLSN, let end = divergedWAL.endLSN else {
             return emit(.gap("could not read \"\(directory)/\(LostWALRepository.recordFile)\""))
         }
-        let wal = try WALDirectory(directory, timelines: tail.timelines)
+        let wal = try WALDirectory(directory, timelines: divergedWAL.timelines)
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var decoder = ChangeDecoder(
-            try CatalogFiles(in: directory).catalog, reader.format, fork: tail.fork, storage: SpoolFile(in: directory),
+            try CatalogFiles(in: directory).catalog, reader.format, forkLSN: divergedWAL.forkLSN, storage: SpoolFile(in: directory),
             emit: emit)
         var (endsWithShutdown, isDamaged, count) = (false, false, 0)
         while reader.position < end {
@@ -40,7 +40,7 @@ enum TailDecoder {
             if !reader.skipGap(before: end) { break }
         }
         decoder.finish()
-        if tail.isReadToEnd == nil, !endsWithShutdown {
+        if divergedWAL.isReadToEnd == nil, !endsWithShutdown {
             emit(.gap("the WAL was kept by an earlier version, which did not verify where it ends"))
         }
     }

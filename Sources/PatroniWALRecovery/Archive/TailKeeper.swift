@@ -27,59 +27,59 @@ package struct DivergedWALPreserver: Sendable {
     }
 
     private var repository: LostWALRepository {
-        LostWALRepository(data: server.files.data, wal: server.files.wal, directory: server.settings.lostWAL.directory)
+        LostWALRepository(data: server.files.dataDirectory, wal: server.files.walDirectory, directory: server.settings.lostWAL.directory)
     }
 
     /// Analyzes and preserves the WAL after `fork`. `names` is a connection to a server that has the cluster's
     /// catalogs. The local server must be stopped.
-    package func preserve(_ fork: Fork, names: ConnectionString) async -> LostTail {
-        var tail = LostTail(member: server.name, at: time.wallTime, timeline: fork.timeline, fork: fork.lsn)
-        tail.systemIdentifier = fork.systemIdentifier
-        tail.timelines = fork.localTimelines
-        tail.version = server.version / 10000
-        tail.isReadToEnd = false
-        let label = server.files.data.appending("backup_label.old")
-        tail.isClone = await offPool { FileReading.exists(label) }
+    package func preserve(_ fork: Fork, catalogServer: ConnectionString) async -> DivergedWAL {
+        var divergedWAL = DivergedWAL(member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
+        divergedWAL.systemIdentifier = fork.systemIdentifier
+        divergedWAL.timelines = fork.localTimelines
+        divergedWAL.version = server.version / 10000
+        divergedWAL.isReadToEnd = false
+        let label = server.files.dataDirectory.appending("backup_label.old")
+        divergedWAL.isClone = await offPool { FileReading.exists(label) }
         let found: ScanResult
         do throws(WALReadError) { found = try await scan(fork) } catch {
-            tail.problems.append("the WAL behind \(fork.lsn) can't be read: \(error)")
-            return await write(tail, nil)
+            divergedWAL.problems.append("the WAL behind \(fork.lsn) can't be read: \(error)")
+            return await write(divergedWAL, nil)
         }
-        tail.end = found.rows.end
-        tail.problems += found.problems
-        tail.isReadToEnd = found.problems.isEmpty
+        divergedWAL.endLSN = found.rows.endOfWAL
+        divergedWAL.problems += found.problems
+        divergedWAL.isReadToEnd = found.problems.isEmpty
         if found.rows.mightBeginEarlier {
-            tail.problems.append("transactions that began before \(found.begin) might have changed more rows")
+            divergedWAL.problems.append("transactions that began before \(found.begin) might have changed more rows")
         }
         var rows = found.rows
         var tables: CatalogFiles?
         if !rows.isEmpty {
-            let known = await TableNames.fetch(names, for: rows, by: time.now + .seconds(10), time: time)
-            tail.problems += known.problems
-            tail.hasTableNames = known.problems.isEmpty
+            let known = await TableNames.fetch(catalogServer, for: rows, by: time.now + .seconds(10), time: time)
+            divergedWAL.problems += known.problems
+            divergedWAL.hasTableNames = known.problems.isEmpty
             // Rewritten system catalogs are indistinguishable from user tables until their names are resolved, so the
             // rows are counted again.
             let catalogFiles = known.rewrittenCatalogFiles
             if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) { rows = better.rows }
-            tail.loss = Loss(rows, known)
+            divergedWAL.loss = LossSummary(rows, known)
             tables = CatalogFiles(known.catalog)
         } else if found.problems.isEmpty {
-            tail.loss = Loss()
+            divergedWAL.loss = LossSummary()
         }
         // If no transactions were found but the WAL was not read to its end, the loss is unknown and the WAL is
         // preserved.
-        return await write(tail, tail.loss?.isEmpty == true ? nil : found, tables)
+        return await write(divergedWAL, divergedWAL.loss?.isEmpty == true ? nil : found, tables)
     }
 
     /// Records that nothing was lost, if the primary of timeline 1 was itself promoted to the next timeline.
-    func recordRestart() async {
-        let wal = server.files.wal
+    func recordLosslessRestart() async {
+        let wal = server.files.walDirectory
         guard let rows = await offPool({ HistoryFile.newest(in: wal)?.history.rows }), let first = rows.first,
             first.timeline == Timeline(1), rows.last?.switchpoint == first.switchpoint
         else { return }
-        var tail = LostTail(member: server.name, at: time.wallTime, timeline: first.timeline, fork: first.switchpoint)
-        (tail.end, tail.loss, tail.isReadToEnd) = (first.switchpoint, Loss(), true)
-        _ = await write(tail, nil)
+        var divergedWAL = DivergedWAL(member: server.name, discardedAt: time.wallTime, commonTimeline: first.timeline, forkLSN: first.switchpoint)
+        (divergedWAL.endLSN, divergedWAL.loss, divergedWAL.isReadToEnd) = (first.switchpoint, LossSummary(), true)
+        _ = await write(divergedWAL, nil)
     }
 
     /// Resolves the table names that could not be fetched from the leader. `names` is a connection to the local server,
@@ -88,32 +88,32 @@ package struct DivergedWALPreserver: Sendable {
     func resolvePendingNames(_ names: ConnectionString) async {
         let kept = repository
         let pending = await offPool {
-            kept.all().filter { directory, tail in
-                guard tail.directory != nil, tail.loss != nil else { return false }
-                return !tail.hasTableNames || !FileReading.exists(directory.appending(CatalogFiles.catalogFile))
+            kept.all().filter { directory, divergedWAL in
+                guard divergedWAL.directory != nil, divergedWAL.loss != nil else { return false }
+                return !divergedWAL.hasTableNames || !FileReading.exists(directory.appending(CatalogFiles.catalogFile))
             }
         }
-        for (directory, tail) in pending {
+        for (directory, divergedWAL) in pending {
             let (timeout, time) = (readTimeout, time)
             let found = await offPool { () -> CommittedRows? in
-                guard let wal = try? WALDirectory(directory, timelines: tail.timelines), let begin = tail.begin else {
+                guard let wal = try? WALDirectory(directory, timelines: divergedWAL.timelines), let begin = divergedWAL.preservedStartLSN else {
                     return nil
                 }
-                let reading = DivergedWALScanner(wal: wal, fork: tail.fork, deadline: time.now + timeout, time: time)
+                let reading = DivergedWALScanner(wal: wal, fork: divergedWAL.forkLSN, deadline: time.now + timeout, time: time)
                 return try? reading.countRows(from: begin).rows
             }
             guard let found else { continue }
             let known = await TableNames.fetch(names, for: found, by: time.now + .seconds(10), time: time)
             guard known.problems.isEmpty else { continue }
             let tables = CatalogFiles(known.catalog)
-            if tail.hasTableNames {
+            if divergedWAL.hasTableNames {
                 await offPool { () -> Void in try? tables.write(in: directory, keepsLegacy: true) }
                 continue
             }
-            var tail = tail
-            tail.problems.removeAll { $0.hasPrefix(TableNames.problemPrefix) }
-            (tail.loss, tail.hasTableNames) = (Loss(found, known), true)
-            let named = tail
+            var divergedWAL = divergedWAL
+            divergedWAL.problems.removeAll { $0.hasPrefix(TableNames.problemPrefix) }
+            (divergedWAL.loss, divergedWAL.hasTableNames) = (LossSummary(found, known), true)
+            let named = divergedWAL
             await offPool { () -> Void in try? LostWALRepository.rewrite(named, tables, in: directory) }
         }
     }
@@ -126,15 +126,15 @@ package struct DivergedWALPreserver: Sendable {
     }
 
     private func scan(_ fork: Fork, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
-        let (path, deadline, time, permission) = (server.files.wal, time.now + readTimeout, time, JobToken.current)
+        let (path, deadline, time, permission) = (server.files.walDirectory, time.now + readTimeout, time, JobToken.current)
         return try await offPool { () throws(WALReadError) -> ScanResult in
             let wal = try WALDirectory(path, timelines: fork.localTimelines)
             let reading = DivergedWALScanner(
                 wal: wal, fork: fork.lsn, minimumEnd: fork.minimumEnd, deadline: deadline, time: time,
-                permission: permission)
+                jobToken: permission)
             guard reading.mayHaveTransactions() else {
                 var nothing = CommittedRows()
-                nothing.end = fork.lsn
+                nothing.endOfWAL = fork.lsn
                 return ScanResult(wal: wal, begin: fork.lsn, rows: nothing, problems: [])
             }
             let begin = reading.findScanStart()
@@ -146,38 +146,38 @@ package struct DivergedWALPreserver: Sendable {
     // MARK: Storage
 
     /// Stores the tail. `found` is nil if there is no WAL worth preserving.
-    private func write(_ tail: LostTail, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async -> LostTail {
+    private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async -> DivergedWAL {
         let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
         let permission = JobToken.current
-        return await offPool { () -> LostTail in
-            if let known = kept.all().first(where: { $0.tail.isSame(as: tail) })?.tail, known.isAtLeastAsComplete(as: tail) {
+        return await offPool { () -> DivergedWAL in
+            if let known = kept.all().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail, known.isAtLeastAsComplete(as: divergedWAL) {
                 return known
             }
-            var tail = tail
+            var divergedWAL = divergedWAL
             do throws(FileError) {
-                let place = try kept.prepare()
-                var files = found.map { Self.files($0, until: tail.end ?? .zero) } ?? []
+                let place = try kept.prepareWritableRoot()
+                var files = found.map { Self.files($0, until: divergedWAL.endLSN ?? .zero) } ?? []
                 let size = files.reduce(0) { $0 + $1.count }
                 if let problem = Self.spaceProblem(for: size, in: place, settings.size) {
-                    tail.problems.append("its WAL was not kept: \(problem)")
+                    divergedWAL.problems.append("its WAL was not kept: \(problem)")
                     files = []
                 }
                 for line in kept.trim(settings.size, days: settings.days, room: size, now: time.wallTime) {
                     logger.info("lost WAL: \(line)")
                 }
-                if !files.isEmpty { tail.begin = found?.begin }
+                if !files.isEmpty { divergedWAL.preservedStartLSN = found?.begin }
                 do throws(FileError) {
-                    return try kept.write(tail, tables, in: place, files, from: found?.wal.path ?? "", permission)
+                    return try kept.write(divergedWAL, tables, in: place, files, from: found?.wal.path ?? "", permission)
                 } catch {
-                    tail.problems.append("its WAL was not kept: \(error)")
-                    tail.begin = nil
-                    return try kept.write(tail, nil, in: place, [], from: "", permission)
+                    divergedWAL.problems.append("its WAL was not kept: \(error)")
+                    divergedWAL.preservedStartLSN = nil
+                    return try kept.write(divergedWAL, nil, in: place, [], from: "", permission)
                 }
             } catch {
-                tail.problems.append(
+                divergedWAL.problems.append(
                     "nothing of it could be written down: \(error) (postgresql.lost_wal.directory names another place)")
-                tail.isPersisted = false
-                return tail
+                divergedWAL.isPersisted = false
+                return divergedWAL
             }
         }
     }
@@ -190,7 +190,7 @@ package struct DivergedWALPreserver: Sendable {
         guard first <= last else { return [] }
         let page = wal.header.pageSize
         return (first...last).compactMap { segment in
-            guard let name = wal.file(of: segment) else { return nil }
+            guard let name = wal.fileName(of: segment) else { return nil }
             let rest = (end.rawValue - wal.start(of: segment).rawValue + page - 1) / page * page
             return (name, Int(min(wal.segmentSize, segment == last ? rest : wal.segmentSize)))
         }
@@ -205,14 +205,14 @@ package struct DivergedWALPreserver: Sendable {
     }
 }
 
-extension LostTail {
+extension DivergedWAL {
     /// Returns whether this record has at least as much information as `other`, which is a later scan of the same WAL
     /// tail.
-    fileprivate func isAtLeastAsComplete(as other: LostTail) -> Bool {
+    fileprivate func isAtLeastAsComplete(as other: DivergedWAL) -> Bool {
         guard loss != nil else { return other.loss == nil }
         if other.loss == nil { return true }
         if isReadToEnd != true, other.isReadToEnd == true { return false }
-        return (end ?? .zero) >= (other.end ?? .zero)
+        return (endLSN ?? .zero) >= (other.endLSN ?? .zero)
             && (directory != nil || loss?.isEmpty == true || other.loss?.isEmpty == false)
     }
 }

@@ -15,9 +15,9 @@ struct DivergedWALScanner: Sendable {
     let deadline: Moment
     let time: any TimeSource
     /// The job's token, which is polled so that a cancelled job stops promptly.
-    var permission = JobToken()
+    var jobToken = JobToken()
 
-    private var shouldStop: Bool { permission.isCancelled || time.now >= deadline }
+    private var shouldStop: Bool { jobToken.isCancelled || time.now >= deadline }
 
     /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
     /// incomplete.
@@ -43,9 +43,9 @@ struct DivergedWALScanner: Sendable {
         let end = time.now + .seconds(15)
         for _ in 0..<limit where time.now < end {
             let (first, last) = runningTransactions(in: segment)
-            oldest = oldest ?? last?.oldest
-            if let first, let oldest, !RunningTransactions.isBefore(oldest, first.next) { break }
-            guard segment > 0, wal.file(of: segment - 1) != nil else { break }
+            oldest = oldest ?? last?.oldestRunningXID
+            if let first, let oldest, !RunningTransactions.isBefore(oldest, first.nextXID) { break }
+            guard segment > 0, wal.fileName(of: segment - 1) != nil else { break }
             segment -= 1
         }
         return wal.start(of: segment)
@@ -72,7 +72,7 @@ struct DivergedWALScanner: Sendable {
     func countRows(
         from begin: LSN, catalogFiles: Set<RelationFile> = []
     ) throws(WALReadError) -> (rows: CommittedRows, problems: [String]) {
-        guard wal.file(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
+        guard wal.fileName(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var counter = CommitCounter(reader.format, from: fork, catalogFiles: catalogFiles)
         var problems: [String] = []

@@ -28,8 +28,8 @@ private final class PromisingPeers: PeerClient {
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] { [] }
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
-    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
-    func send(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
+    func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool { false }
     func requestFailsafeConsent(_ notice: FailsafeRequest, to members: [MemberName: String], by deadline: Moment) async
         -> [FailsafeReply]
     { [] }
@@ -53,7 +53,7 @@ private final class PromisingPeers: PeerClient {
         #expect(heartbeats.handleHeartbeat(from: "beta", version: nil) == .refused)
         #expect(heartbeats.responsiveLeader == nil)
 
-        let promise = loop.state.config.settings.heartbeatPromise
+        let promise = loop.state.config.settings.heartbeatPromiseDuration
         #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promised(promise))
         #expect(heartbeats.responsiveLeader == "alpha")
         try await rig.eventually("the leader is unresponsive") {
@@ -81,7 +81,7 @@ private final class PromisingPeers: PeerClient {
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
         node.store.line = .silent
         loop.leadership.heartbeats.startIfNeeded()
-        try await rig.eventually("a heartbeat has carried /sync") { loop.state.takeoverLists.allowances.isExposed }
+        try await rig.eventually("a heartbeat has carried /sync") { loop.state.takeoverLists.allowances.isEarlyTakeoverPossible }
 
         peers.disconnect()
         try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isInEffect }

@@ -53,7 +53,7 @@ import Testing
         let runner = loop.services.jobRunner
         for expected in [JobOutcome.failed("the leader key was lost"), .succeeded] {
             let outcome = runner.start(.promote) {
-                JobToken.current.refusal(at: rig.time.now, asPrimary: true).map(JobOutcome.failed) ?? .succeeded
+                JobToken.current.reasonToAbort(at: rig.time.now, asPrimary: true).map(JobOutcome.failed) ?? .succeeded
             }
             #expect(await outcome?.value(by: rig.time.now + .seconds(100), time: rig.time) == expected)
             runner.collectFinishedJob()

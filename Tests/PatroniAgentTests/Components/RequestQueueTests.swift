@@ -43,7 +43,7 @@ import Testing
         let loop = node.components()
         let queue = loop.state.requests
         let due = rig.time.wallTime + .seconds(3600)
-        let restart = ScheduledRestart(at: ScheduledTime(due), request: RestartRequest(), postmasterStart: nil)
+        let restart = ScheduledRestart(at: ScheduledTime(due), request: RestartRequest(), postmasterStartTime: nil)
         var observation = loop.leadership.observations.current()
         var starts = 0
         #expect(queue.schedule(restart))

@@ -8,7 +8,7 @@ import Testing
 @Suite("etcd in the headline") struct EtcdReportTests {
     private func facts(_ reports: [MemberName: EtcdReport]) -> ClusterFacts {
         var facts = Scene.healthy
-        for (name, report) in reports { facts.responses[name]?.why = ["recent": [], "etcd": report.json] }
+        for (name, report) in reports { facts.responses[name]?.whyResponse = ["recent": [], "etcd": report.json] }
         return facts
     }
 
@@ -16,24 +16,24 @@ import Testing
 
     @Test func `a sound etcd is named, and asks for nothing`() {
         let headline = Assessment(facts(["pg1": well, "pg2": well])).headline
-        #expect(headline.level == .good && headline.items == ["etcd is well."])
+        #expect(headline.level == .good && headline.details == ["etcd is well."])
     }
 
     @Test func `a trouble is told once, and takes the place of nothing to do`() {
         let ill = EtcdReport(at: Scene.noon + .seconds(1), summary: "2 of 3.", problems: ["A voter is away."])
         let headline = Assessment(facts(["pg1": well, "pg2": ill, "pg3": ill])).headline
-        #expect(headline.level == .warning && headline.advice == "A voter is away." && headline.items == ["2 of 3."])
+        #expect(headline.level == .warning && headline.advice == "A voter is away." && headline.details == ["2 of 3."])
     }
 
     @Test func `an old report only says that it is old`() {
         #expect(well.published(by: "pg1", at: Scene.noon + .seconds(60)) == well)
         let headline = Assessment(facts(["pg1": well.published(by: "pg1", at: Scene.noon + .seconds(600))])).headline
-        #expect(headline.advice.hasPrefix("patroni-care on pg1 has been silent for 10 min") && headline.items.isEmpty)
+        #expect(headline.advice.hasPrefix("patroni-care on pg1 has been silent for 10 min") && headline.details.isEmpty)
     }
 
     @Test func `a machine that has left is not missed`() {
         var report = well
-        report.departed = ["PG-4"]
+        report.departedNodes = ["PG-4"]
         var facts = facts(["pg1": report])
         facts.absentSince = ["PG-4": Scene.noon, "pg5": Scene.noon]
         #expect(Assessment(facts).members.map(\.name) == ["pg1", "pg2", "pg3", "pg5"])

@@ -74,7 +74,7 @@ import Testing
                 let todo = headline.advice + (headline.waitsForLease ? ", in 21 s at the latest." : "")
                 let cells = [
                     scene.name, headline.level.rawValue, headline.message,
-                    ([todo] + headline.items).joined(separator: "<br>· "),
+                    ([todo] + headline.details).joined(separator: "<br>· "),
                 ]
                 text += "| " + cells.joined(separator: " | ") + " |\n"
             }

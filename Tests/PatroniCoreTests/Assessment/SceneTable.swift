@@ -21,7 +21,7 @@ extension Scene {
         Scene("changed settings wait for a restart") { now in now.change("pg2") { $0.pendingRestart = true } },
         Scene("the leader runs Patroni, which can't be asked to write") { now in
             now.responses["pg1"]?.writes = nil
-            now.responses["pg1"]?.why = nil
+            now.responses["pg1"]?.whyResponse = nil
         },
         Scene("synchronous_mode: on, one synchronous standby") { now in now.synchronous(.on, "pg2") },
         Scene("synchronous_mode: quorum") { now in now.synchronous(.quorum, "pg2", "pg3") },
@@ -365,7 +365,7 @@ extension Scene {
 
 extension ClusterFacts {
     fileprivate mutating func leadStandbyCluster(_ state: String?) {
-        settings.standbyCluster = RemoteSource(["host": "10.1.0.1"])
+        settings.standbyCluster = StandbyClusterSource(["host": "10.1.0.1"])
         set("pg1", "role", "standby_leader")
         set("pg1", "replication_state", state.map(JSON.string) ?? .null)
         change("pg1") { ($0.role, $0.replicationState) = (.standbyLeader, state) }

@@ -52,16 +52,16 @@ struct Scene: Sendable {
             "state": .string(state), "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970 - 2),
         ]
         if role != "primary" { page["replication_state"] = "streaming" }
-        return MemberResponse(status: .page(.object(page)), why: ["recent": []])
+        return MemberResponse(status: .reachable(.object(page)), whyResponse: ["recent": []])
     }
 }
 
 extension ClusterFacts {
     /// Changes the member's key and what its agent answers alike.
     mutating func set(_ name: MemberName, _ key: String, _ value: JSON) {
-        guard case .page(let page)? = responses[name]?.status, var object = page.object else { return }
+        guard case .reachable(let page)? = responses[name]?.status, var object = page.object else { return }
         object[key] = value
-        responses[name]?.status = .page(.object(object))
+        responses[name]?.status = .reachable(.object(object))
     }
 
     mutating func change(_ name: MemberName, _ change: (inout Member) -> Void) {
@@ -77,8 +77,8 @@ extension ClusterFacts {
 
     mutating func silence(_ names: MemberName...) {
         for name in names { responses[name] = MemberResponse(status: .unreachable("connection refused")) }
-        for name in names where responses["pg1"]?.page != nil {
-            streams(["pg2", "pg3"].filter { $0 != name.text && responses[MemberName($0)]?.page != nil })
+        for name in names where responses["pg1"]?.statusPage != nil {
+            streams(["pg2", "pg3"].filter { $0 != name.text && responses[MemberName($0)]?.statusPage != nil })
         }
     }
 
@@ -117,9 +117,9 @@ extension ClusterFacts {
     }
 
     mutating func why(_ name: MemberName, _ key: String, _ value: JSON) {
-        var page = responses[name]?.why?.object ?? ["recent": []]
+        var page = responses[name]?.whyResponse?.object ?? ["recent": []]
         page[key] = value
-        responses[name]?.why = .object(page)
+        responses[name]?.whyResponse = .object(page)
     }
 
     /// The member's last task failed three seconds ago.

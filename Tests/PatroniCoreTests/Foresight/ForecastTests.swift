@@ -16,7 +16,7 @@ import Testing
 
     @Test func `the leader dies: any standby that streams, after the lease`() throws {
         let forecast = LiveCluster.healthy.forecast(.failure("alpha"))
-        #expect(forecast.leaders == ["beta", "gamma"])
+        #expect(forecast.nextLeaders == ["beta", "gamma"])
         #expect(forecast.ineligibleMembers.isEmpty)
         #expect(forecast.loss == .unsent(now: .zero, limit: ByteCount(1_048_576)))
         let span = try #require(pause(forecast))
@@ -28,25 +28,25 @@ import Testing
     @Test(arguments: [1, 2, 5, 10])
     func `whose turn comes first by chance is no matter`(_ loopWait: Int) {
         let live = LiveCluster.healthy.settings { ($0.ttl, $0.loopWait) = (.seconds(20), .seconds(loopWait)) }
-        #expect(live.forecast(.failure("alpha")).leaders == ["beta", "gamma"])
+        #expect(live.forecast(.failure("alpha")).nextLeaders == ["beta", "gamma"])
     }
 
     @Test func `who can't lead is named with the reason`() {
         let live = LiveCluster.healthy.tagged("beta", "nofailover")
-        #expect(live.forecast(.failure("alpha")).leaders == ["gamma"])
-        #expect(live.forecast(.failure("alpha")).ineligibleMembers == [.init("beta", .notAllowed)])
+        #expect(live.forecast(.failure("alpha")).nextLeaders == ["gamma"])
+        #expect(live.forecast(.failure("alpha")).ineligibleMembers == [.init("beta", .taggedNoFailover)])
         let behind = LiveCluster.healthy.with { live in
             live.cluster.status.position = LSN(90_000_000)
             live.reports["alpha"] = MemberReport(server: .primary(LSN(90_000_000)))
             live.reports["gamma"] = MemberReport(server: .standby(LSN(90_000_000), isStreaming: true))
         }.forecast(.failure("alpha"))
-        #expect(behind.leaders == ["gamma"])
+        #expect(behind.nextLeaders == ["gamma"])
         #expect(behind.ineligibleMembers == [.init("beta", .tooFarBehind(ByteCount(89_999_900)))])
     }
 
     @Test func `the operator's priority decides between equals, and more log before that`() {
         let forecast = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).forecast(.failure("alpha"))
-        #expect(forecast.leaders == ["gamma"])
+        #expect(forecast.nextLeaders == ["gamma"])
         #expect(forecast.leadersIfAhead == ["beta"])
         let preferred = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).with { live in
             live.reports["beta"] = MemberReport(server: .standby(LSN(100), isStreaming: false))
@@ -59,10 +59,10 @@ import Testing
             live.cluster.members.removeAll { $0.name != "alpha" }
             live.reports = ["alpha": live.reports["alpha"]].compactMapValues { $0 }
         }
-        #expect(alone.forecast(.failure("alpha")).leaders.isEmpty)
+        #expect(alone.forecast(.failure("alpha")).nextLeaders.isEmpty)
         #expect(alone.forecast(.failure("alpha")).maximumDowntime == nil)
         let paused = LiveCluster.healthy.settings { $0.isPaused = true }.forecast(.failure("alpha"))
-        #expect(paused.leaders.isEmpty)
+        #expect(paused.nextLeaders.isEmpty)
         #expect(paused.ineligibleMembers.map(\.obstacle) == [.paused, .paused])
     }
 
@@ -71,7 +71,7 @@ import Testing
         let standbys: [MemberName] = mode == .on ? ["beta"] : ["beta", "gamma"]
         let forecast = LiveCluster.synchronous(mode, standbys).forecast(.failure("alpha"))
         // Of equals the first by name.
-        #expect(forecast.leaders == ["beta"])
+        #expect(forecast.nextLeaders == ["beta"])
         #expect(forecast.leadersIfAhead == (mode == .on ? [] : ["gamma"]))
         #expect(forecast.loss == .nothing)
         let span = try #require(pause(forecast))
@@ -84,13 +84,13 @@ import Testing
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
         #expect(strict.forecast(.failure("alpha")).maximumDowntime != nil)
         let last = strict.tagged("gamma", "nosync").forecast(.failure("alpha"))
-        #expect(last.leaders == ["beta"])
+        #expect(last.nextLeaders == ["beta"])
         #expect(last.maximumDowntime == nil)
     }
 
     @Test func `without sealed failover a synchronous standby waits for the lease`() throws {
         let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(.failure("alpha"))
-        #expect(forecast.leaders == ["beta"])
+        #expect(forecast.nextLeaders == ["beta"])
         #expect(try #require(pause(forecast)).lowerBound >= .seconds(20))
         #expect(forecast.loss == .nothing)
     }
@@ -100,7 +100,7 @@ import Testing
         var settings = live.settings
         (settings.synchronousMode, settings.allowsAsyncSealedFailover) = (.off, true)
         let forecast = live.with(settings).forecast(.failure("alpha"))
-        #expect(forecast.leaders == ["beta", "gamma"])
+        #expect(forecast.nextLeaders == ["beta", "gamma"])
         let span = try #require(pause(forecast))
         #expect(span.lowerBound >= .seconds(4) && span.upperBound <= .seconds(10), "\(span)")
         #expect(forecast.loss != .nothing)
@@ -108,7 +108,7 @@ import Testing
 
     @Test func `a leader that is cut off stops before its lease ends`() throws {
         let forecast = LiveCluster.healthy.forecast(.partition("alpha"))
-        #expect(forecast.leaders == ["beta", "gamma"])
+        #expect(forecast.nextLeaders == ["beta", "gamma"])
         let orphaned = try #require(forecast.lostWriteWindow)
         #expect(orphaned.upperBound < .seconds(30), "\(orphaned)")
         #expect(try #require(pause(forecast)).lowerBound > orphaned.lowerBound)
@@ -119,7 +119,7 @@ import Testing
     @Test func `a standby's death costs nothing but redundancy`() {
         let forecast = LiveCluster.healthy.forecast(.failure("beta"))
         #expect(forecast.writes == .uninterrupted)
-        #expect(forecast.leaders == ["alpha"])
+        #expect(forecast.nextLeaders == ["alpha"])
         #expect(forecast.successors == ["gamma"])
     }
 
@@ -137,7 +137,7 @@ import Testing
 
     @Test func `without the store the leader stops in time, and comes back with it`() throws {
         let forecast = LiveCluster.healthy.forecast(.dcsOutage)
-        #expect(forecast.leaders.isEmpty)
+        #expect(forecast.nextLeaders.isEmpty)
         guard case .stop(let after) = forecast.writes else { return #expect(Bool(false), "\(forecast)") }
         #expect(after.lowerBound >= .seconds(10) && after.upperBound < .seconds(30), "\(after)")
         #expect(try #require(forecast.recoveryTime).upperBound < .seconds(15))
@@ -148,20 +148,20 @@ import Testing
             live.cluster.failsafe = ["alpha": "http://a", "beta": "http://b", "gamma": "http://c"]
         }
         #expect(live.forecast(.dcsOutage).writes == .uninterrupted)
-        #expect(live.silent("gamma").forecast(.dcsOutage).leaders.isEmpty)
+        #expect(live.silent("gamma").forecast(.dcsOutage).nextLeaders.isEmpty)
     }
 
     // MARK: an operator's wish
 
     @Test func `a switchover takes a moment, or does not happen`() throws {
         let forecast = LiveCluster.healthy.forecast(.switchover(to: "gamma"))
-        #expect(forecast.leaders == ["gamma"])
+        #expect(forecast.nextLeaders == ["gamma"])
         #expect(try #require(pause(forecast)).upperBound < .seconds(12))
         let refused = LiveCluster.healthy.tagged("gamma", "nofailover").forecast(.switchover(to: "gamma"))
-        #expect(refused.leaders == ["alpha"])
+        #expect(refused.nextLeaders == ["alpha"])
         #expect(refused.writes == .uninterrupted)
-        #expect(refused.ineligibleMembers == [.init("gamma", .notAllowed)])
-        #expect(LiveCluster.healthy.forecast(.switchover(to: nil)).leaders == ["beta", "gamma"])
+        #expect(refused.ineligibleMembers == [.init("gamma", .taggedNoFailover)])
+        #expect(LiveCluster.healthy.forecast(.switchover(to: nil)).nextLeaders == ["beta", "gamma"])
     }
 
     @Test func `other settings have other consequences`() {
@@ -170,7 +170,7 @@ import Testing
         #expect(live.reactions(to: settings).isEmpty)
         settings.ttl = .seconds(20)
         #expect(live.with(settings).forecast(.failure("alpha")).maximumDowntime ?? .zero < .seconds(26))
-        settings.standbyCluster = RemoteSource(["host": "elsewhere"])
+        settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"])
         #expect(live.reactions(to: settings).contains { $0.hasPrefix("alpha: ") })
         settings.standbyCluster = nil
         settings.synchronousMode = .on

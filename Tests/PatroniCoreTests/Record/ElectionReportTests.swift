@@ -10,19 +10,19 @@ import Testing
 @Suite("Nobody leads") struct ElectionReportTests {
     /// What beta says of everybody when its turn has ended.
     private func report(
-        _ now: Observation, _ peers: [PeerStatus]? = nil, memory: (inout RuleMemory) -> Void = { _ in },
+        _ now: Observation, _ peers: [PeerStatus]? = nil, memory: (inout RuleState) -> Void = { _ in },
         world: (inout World) -> Void = { _ in }
     ) -> ElectionReport? {
         var surroundings = World()
         if let peers { surroundings.peers = peers }
         world(&surroundings)
-        var remembered = RuleMemory()
+        var remembered = RuleState()
         memory(&remembered)
         let seen = Transcript.of(now, remembered, surroundings)
         guard case .settled(let reason, _)? = seen.decisions.last else { return nil }
         let asked = seen.turn.facts.peers == nil ? surroundings.peers.filter { $0.name != now.me } : nil
         return ElectionReport(
-            Situation(seen.turn.observation, seen.turn.memory, seen.turn.facts), end: reason, peers: asked)
+            Situation(seen.turn.observation, seen.turn.ruleState, seen.turn.facts), end: reason, peers: asked)
     }
 
     private let dead = PeerStatus.silent("alpha")
@@ -54,7 +54,7 @@ import Testing
         let found = try #require(report(now, [dead, .silent("gamma")]))
         #expect(found["alpha"] == .notRunning)
         #expect(found["gamma"] == .starting)
-        #expect(found["beta"] == .notAllowed)
+        #expect(found["beta"] == .taggedNoFailover)
     }
 
     @Test func `everybody is tagged nofailover`() throws {
@@ -62,8 +62,8 @@ import Testing
             cluster.change("gamma") { $0.tags.values["nofailover"] = true }
         }
         let found = try #require(report(now, [dead, .standby("gamma")]))
-        #expect(found["beta"] == .notAllowed)
-        #expect(found["gamma"] == .notAllowed)
+        #expect(found["beta"] == .taggedNoFailover)
+        #expect(found["gamma"] == .taggedNoFailover)
     }
 
     @Test func `in maintenance mode nobody is promoted`() throws {
@@ -124,7 +124,7 @@ import Testing
             report(.standby.unlocked, [.primary("alpha"), .standby("gamma").with { $0.hasWatchdogFailed = true }]))
         #expect(found["alpha"] == .primaryWithoutLock)
         #expect(found["beta"] == .primaryElsewhere("alpha"))
-        #expect(found["gamma"] == .watchdog)
+        #expect(found["gamma"] == .watchdogUnusable)
     }
 
     @Test func `an operator chose somebody`() throws {
@@ -137,7 +137,7 @@ import Testing
 
     @Test func `the store did not say, or another was faster`() throws {
         let unsure = try #require(report(.standby.unlocked, world: { $0.acquisition = .unknown(.noAnswer) }))
-        #expect(unsure["beta"] == .undecided)
+        #expect(unsure["beta"] == .lockOutcomeUnknown)
         let slow = try #require(report(.standby.unlocked, world: { $0.acquisition = .lostTo("gamma") }))
         #expect(slow["beta"] == .lostRace)
     }
@@ -157,9 +157,9 @@ import Testing
             cluster.change("gamma") { $0.tags.values["nofailover"] = true }
         }
         let seen = Transcript.of(now)
-        let situation = Situation(seen.turn.observation, seen.turn.memory, seen.turn.facts)
+        let situation = Situation(seen.turn.observation, seen.turn.ruleState, seen.turn.facts)
         let found = try #require(ElectionReport(situation, end: .notAllowedToLead))
-        #expect(found["gamma"] == .notAllowed)
+        #expect(found["gamma"] == .taggedNoFailover)
         #expect(found["alpha"] == .notQueried)
     }
 
@@ -189,12 +189,12 @@ import Testing
 
     @Test func `every obstacle has words of its own`() {
         let all: [PromotionObstacle] = [
-            .unreachable, .notAllowed, .watchdog, .notRunning, .starting, .withoutData, .tooFarBehind(ByteCount(1)),
+            .unreachable, .taggedNoFailover, .watchdogUnusable, .notRunning, .starting, .withoutData, .tooFarBehind(ByteCount(1)),
             .behind("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
-            .otherTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
+            .conflictingTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
             .lowerPriority(than: "x", theirs: 2, ours: 1), .paused, .notChosen("x"),
             .primaryElsewhere("x"), .primaryWithoutLock, .backingOff, .raceBackoff(left: .zero), .notInFailsafeMap,
-            .failsafePromise(["x"]), .undecided, .lostRace, .busy("x"), .notQueried,
+            .failsafePromise(["x"]), .lockOutcomeUnknown, .lostRace, .busy("x"), .notQueried,
             .other("x"),
         ]
         #expect(Set(all.map(\.code)).count == all.count)

@@ -9,9 +9,9 @@ import Testing
 
 extension CycleRecord {
     /// A turn driven to its end, as the agent writes it down.
-    static func of(_ now: Observation, _ memory: RuleMemory = RuleMemory(), _ world: World = World()) -> CycleRecord {
-        var record = CycleRecord(observation: now, memory: memory, steps: [], took: .milliseconds(7))
-        var turn = Cycle(now, memory)
+    static func of(_ now: Observation, _ memory: RuleState = RuleState(), _ world: World = World()) -> CycleRecord {
+        var record = CycleRecord(observation: now, ruleState: memory, steps: [], took: .milliseconds(7))
+        var turn = DecisionCycle(now, memory)
         while true {
             let verdict = turn.next()
             let learned = world.answer(verdict.decision, for: turn.observation)
@@ -74,10 +74,10 @@ extension CycleRecord {
     }
 
     @Test func `a field that a record of an older version lacks has its default`() throws {
-        var json = try #require(try JSON(encoding: RuleMemory()).object)
+        var json = try #require(try JSON(encoding: RuleState()).object)
         json["role"] = nil
         json["divergence"] = nil
-        #expect(try JSON.object(json).decoded(RuleMemory.self) == RuleMemory())
+        #expect(try JSON.object(json).decoded(RuleState.self) == RuleState())
         var now = try #require(try JSON(encoding: Observation.primary).object)
         var settings = try #require(now["settings"]?.object)
         settings["ttl"] = nil
@@ -208,8 +208,8 @@ extension CycleRecord {
         ("password='open", "password=***"),
     ])
     func `addresses and connection strings lose their passwords`(_ text: String, _ wanted: String) {
-        #expect(Redaction.text(text) == wanted)
-        #expect(Redaction.text(wanted) == wanted)
+        #expect(Redaction.redactText(text) == wanted)
+        #expect(Redaction.redactText(wanted) == wanted)
     }
 
     @Test func `no secret gets into a line`() throws {
@@ -222,11 +222,11 @@ extension CycleRecord {
                 $0.pendingRestartReason = ["primary_conninfo": ["old_value": "hunter2"]]
             }
         }.settings {
-            $0.standbyCluster = RemoteSource([
+            $0.standbyCluster = StandbyClusterSource([
                 "host": "elsewhere", "password": "hunter2", "restore_command": "fetch hunter2", "port": 5432,
             ])
         }
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.cloneFailure = .init(reason: "pg_basebackup: connection to password=hunter2 failed", at: .start)
         let line = try CycleRecord.of(now, memory).entry.line()
         #expect(!line.contains("hunter2"))
@@ -294,7 +294,7 @@ extension CycleRecord {
         world.acquisition = .unknown(.noAnswer)
         var written = 0
         for second in 0..<60 {
-            let turn = CycleRecord.of(later(.standby.unlocked, second), RuleMemory(), world)
+            let turn = CycleRecord.of(later(.standby.unlocked, second), RuleState(), world)
             if log.record(turn, role: .replica) != nil { written += 1 }
         }
         #expect(written == 6)

@@ -18,7 +18,7 @@ import Testing
     /// beta followed alpha, alpha's key ended, beta took over.
     private var takeover: FlightLog {
         var log = FlightLog()
-        var memory = RuleMemory()
+        var memory = RuleState()
         func turn(_ now: Observation, _ role: MemberRole) {
             var world = World()
             world.peers = [.silent("alpha"), .standby("gamma", at: 90)]

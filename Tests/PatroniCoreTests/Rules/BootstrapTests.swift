@@ -13,10 +13,10 @@ import Testing
         $0 = Cluster()
         $0.initialize = .inProgress
     }.noLease
-    static let finished: @Sendable (inout RuleMemory) -> Void = {
+    static let finished: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(.bootstrap, .succeeded, at: .start, settings: ClusterSettings())
     }
-    static let failed: @Sendable (inout RuleMemory) -> Void = {
+    static let failed: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(.bootstrap, .failed("initdb failed"), at: .start, settings: ClusterSettings())
     }
 
@@ -61,11 +61,11 @@ import Testing
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `the next turn comes at once, as an ordinary leader`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         Self.finished(&memory)
         let seen = Transcript.of(Self.created, memory)
         #expect(seen.again == .zero)
-        #expect(seen.turn.memory.bootstrap == .inactive)
-        #expect(seen.turn.memory.role == .primary)
+        #expect(seen.turn.ruleState.bootstrap == .inactive)
+        #expect(seen.turn.ruleState.role == .primary)
     }
 }

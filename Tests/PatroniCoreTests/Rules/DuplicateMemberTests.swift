@@ -46,14 +46,14 @@ import Testing
         var claimsLock = false
 
         init(_ id: String, origin: String, startedAt seconds: Int = 0, server: ServerStatus = .stopped) {
-            detector = DuplicateDetector(AgentInstance(id: id, origin: origin, since: .noon + .seconds(seconds)))
+            detector = DuplicateDetector(AgentInstance(id: id, origin: origin, orderingTime: .noon + .seconds(seconds)))
             detector.recordFirstStatus(server)
         }
 
         mutating func cycle(_ cluster: inout Cluster, at seconds: Int = 0) {
             detector.observe(
                 cluster, me: "alpha", claimsLock: claimsLock, at: .start + .seconds(seconds), ttl: .seconds(30))
-            guard let value = detector.publication(of: member, over: cluster.member("alpha")) else { return }
+            guard let value = detector.memberToPublish(member, replacing: cluster.member("alpha")) else { return }
             cluster.change("alpha") { $0 = Member(name: "alpha", stored: value.json.text()) }
             detector.recordWrite()
         }
@@ -78,8 +78,8 @@ import Testing
             original.cycle(&cluster)
             clone.cycle(&cluster)
         }
-        #expect(clone.detector.conflict == .duplicate && clone.detector.report?.instance?.id == "1")
-        #expect(original.detector.conflict == nil && original.detector.report?.instance?.id == "2")
+        #expect(clone.detector.conflict == .duplicate && clone.detector.otherAgent?.instance?.id == "1")
+        #expect(original.detector.conflict == nil && original.detector.otherAgent?.instance?.id == "2")
     }
 
     @Test(arguments: [100, -3600]) func `the clone of a replica exits, whatever its clock shows`(startedAt: Int) {
@@ -91,7 +91,7 @@ import Testing
             clone.cycle(&cluster)
         }
         #expect(clone.detector.conflict == .duplicate)
-        #expect(original.detector.conflict == nil && original.detector.report?.instance?.id == "2")
+        #expect(original.detector.conflict == nil && original.detector.otherAgent?.instance?.id == "2")
     }
 
     @Test func `a clone does not use a lock that the original has just acquired`() {
@@ -117,7 +117,7 @@ import Testing
         var next = Process("3", origin: "host", startedAt: 500)
         next.cycle(&cluster)
         #expect(next.detector.conflict == nil)
-        #expect(next.detector.own.since < .noon + .seconds(1))
+        #expect(next.detector.ownInstance.orderingTime < .noon + .seconds(1))
     }
 
     @Test func `after a reboot the agent waits until the lock has expired`() {
@@ -125,7 +125,7 @@ import Testing
         _ = leader(in: &cluster)
         var next = Process("3", origin: "rebooted", startedAt: 500)
         for second in 1...20 { next.cycle(&cluster, at: second) }
-        #expect(next.detector.conflict == .lockHeldByOtherAgent && next.detector.report == nil)
+        #expect(next.detector.conflict == .lockHeldByOtherAgent && next.detector.otherAgent == nil)
         cluster.leader = nil
         next.cycle(&cluster, at: 21)
         #expect(next.detector.conflict == nil && cluster.member("alpha")?.instance?.id == "3")
@@ -147,6 +147,6 @@ import Testing
             cluster = backup
             original.cycle(&cluster, at: second)
         }
-        #expect(original.detector.conflict == nil && original.detector.report == nil)
+        #expect(original.detector.conflict == nil && original.detector.otherAgent == nil)
     }
 }

@@ -10,12 +10,12 @@ import Testing
 @Suite("Empty data directory") struct EmptyDataDirectoryTests {
     static let unreadable = Observation.empty.with { $0.directory = .unreadable("global/pg_control is too short") }
     static let inaccessible = Observation.empty.with { $0.directory = .inaccessible("Input/output error") }
-    static let failedClone: @Sendable (inout RuleMemory) -> Void = {
+    static let failedClone: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(
             .clone(from: .replica("gamma")), .failed("connection refused"), at: .start - .seconds(3),
             settings: ClusterSettings())
     }
-    static let failedCloneLongAgo: @Sendable (inout RuleMemory) -> Void = {
+    static let failedCloneLongAgo: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(
             .clone(from: .replica("gamma")), .failed("connection refused"), at: .start - .seconds(11),
             settings: ClusterSettings())
@@ -24,18 +24,18 @@ import Testing
     static let rows: [Row] = [
         Row(
             "nobody has created the cluster, and we get the initialize key", .empty.brandNew,
-            fires: "empty-data-directory/create-the-cluster", doing: [.claimInitialize], then: .begins(.bootstrap)),
+            fires: "empty-data-directory/create-the-cluster", doing: [.createInitializeKey], then: .begins(.bootstrap)),
         Row(
             "who may not lead without a watchdog creates none", .empty.brandNew.with { $0.watchdogProblem = "gone" },
             fires: "empty-data-directory/create-without-watchdog", then: .settles(.withoutWatchdog("gone"))),
         Row(
             "somebody else was faster", .empty.brandNew, world: { $0.claim = .conflict },
-            fires: "empty-data-directory/claim-answered", doing: [.claimInitialize], then: .settles(.lostInitializeRace)
+            fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey], then: .settles(.lostInitializeRace)
         ),
         Row(
             "the store did not say whether the key is ours: create nothing", .empty.brandNew,
             world: { $0.claim = .unknown(.noAnswer) }, fires: "empty-data-directory/claim-answered",
-            doing: [.claimInitialize], then: .settles(.initializeUnknown(.noAnswer))),
+            doing: [.createInitializeKey], then: .settles(.initializeKeyOutcomeUnknown(.noAnswer))),
         Row(
             "somebody is creating the cluster", .empty.brandNew.cluster { $0.initialize = .inProgress },
             fires: "empty-data-directory/wait-for-a-leader", then: .settles(.waitingForLeaderToBootstrap)),

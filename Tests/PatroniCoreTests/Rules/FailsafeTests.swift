@@ -114,7 +114,7 @@ import Testing
         Row(
             "just started: alpha may be going on by a leave that we have forgotten",
             beta.with { $0.failsafe.startedAt = .start - .seconds(29) }, fires: "leader-race/may-have-promised",
-            then: .settles(.mayHavePromised(["alpha"]))),
+            then: .settles(.mayHaveFailsafePromise(["alpha"]))),
         Row(
             "just started, but alpha has said that it leads no more",
             beta.with {
@@ -152,7 +152,7 @@ import Testing
 
     @Test func `the members' time to answer comes out of what is left of the lease`() {
         func patience(_ lease: Int) -> Duration? {
-            for case .ask(.failsafe(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions {
+            for case .fetch(.failsafe(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions {
                 return deadline - .start
             }
             return nil
@@ -188,9 +188,9 @@ import Testing
     @Test func `a member agrees unless it leads, may be about to, or knows of another leader`() {
         func refusal(
             _ now: Observation, _ asker: MemberName = "alpha", taking: Bool = false,
-            memory change: (inout RuleMemory) -> Void = { _ in }
+            memory change: (inout RuleState) -> Void = { _ in }
         ) -> FailsafeRefusal? {
-            var memory = RuleMemory()
+            var memory = RuleState()
             change(&memory)
             return Situation(now, memory).failsafeRefusal(to: asker, isAcquiringLock: taking)
         }

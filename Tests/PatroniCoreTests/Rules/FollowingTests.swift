@@ -55,15 +55,15 @@ import Testing
 
 @Suite("Following") struct FollowingTests {
     static let broken = Observation.standby.server(.standby(streaming: false))
-    static let withoutLog = broken.with { $0.streamObstacle = .walRemoved("segment 9") }
+    static let withoutLog = broken.with { $0.streamingObstacle = .walRemoved("segment 9") }
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
     static let mayRemove: @Sendable (inout ClusterSettings) -> Void = {
         $0.removeDataDirectoryOnDivergedTimelines = true
     }
-    static func found(_ divergence: Divergence) -> @Sendable (inout RuleMemory) -> Void { { $0.found(divergence) } }
+    static func found(_ divergence: Divergence) -> @Sendable (inout RuleState) -> Void { { $0.found(divergence) } }
     /// Timeline 2 was streamed while this one led.
-    static func streamed(_ leader: MemberName) -> @Sendable (inout RuleMemory) -> Void {
-        { $0.lastStreamed = RuleMemory.LeaderTimeline(leader: leader, timeline: Timeline(2)) }
+    static func streamed(_ leader: MemberName) -> @Sendable (inout RuleState) -> Void {
+        { $0.lastStreamed = RuleState.LeaderTimeline(leader: leader, timeline: Timeline(2)) }
     }
     static func onTimeline(_ own: UInt32, leader: UInt32, _ role: MemberRole = .primary) -> Observation {
         Observation.standby.server(.standby(timeline: own)).cluster { cluster in
@@ -212,7 +212,7 @@ import Testing
             broken.cluster { cluster in cluster.change("alpha") { $0.role = .replica } }, fires: "following/no-action",
             then: .settles(.following(leader: "alpha"))),
         Row(
-            "upstream says why it sends nothing", broken.with { $0.streamObstacle = .refused("wrong password") },
+            "upstream says why it sends nothing", broken.with { $0.streamingObstacle = .refused("wrong password") },
             memory: found(.none), fires: "following/not-streaming",
             then: .settles(.notStreaming(leader: "alpha", .refused("wrong password")))),
         Row(
@@ -254,7 +254,7 @@ import Testing
             "after the leader's checkpoint",
             broken.settings(rewinds).cluster { cluster in cluster.change("alpha") { $0.awaitsCheckpoint = true } },
             memory: found(.diverged), fires: "following/rewind-checkpoint",
-            then: .settles(.waitingForCheckpoint("alpha"))),
+            then: .settles(.waitingForCheckpointBeforeRewind("alpha"))),
         Row(
             "the last rewind was called off: again, but not at once", broken.settings(rewinds),
             memory: {
@@ -288,7 +288,7 @@ extension Observation {
     /// The server runs and lets this member's agent not in.
     var refusing: Observation {
         guard case .running(var running) = server else { return self }
-        running.refusal = .password
+        running.loginRefusal = .password
         return server(.running(running))
     }
 }

@@ -23,10 +23,10 @@ import Testing
         Row(
             "paused: a leader with exchanged data gives up the old name", .primary.foreign.paused,
             fires: "identity/foreign-paused-leader", doing: [.releaseLeaderLock],
-            then: .settles(.releasedForeignIdentifier)),
+            then: .settles(.releasedOnSystemIdentifierMismatch)),
         Row(
             "paused: a stopped stranger is only told", .stoppedStandby.foreign.paused, fires: "identity/foreign-paused",
-            then: .settles(.foreignWhilePaused(own: .foreign, cluster: .ours))),
+            then: .settles(.systemIdentifierChangedWhilePaused(own: .foreign, cluster: .ours))),
         Row(
             "paused: a running stranger stays as it is", .primary.foreign.paused.unlocked,
             fires: "leader-race/paused-foreign-primary", then: .settles(.primaryWithoutLockWhilePaused)),

@@ -58,7 +58,7 @@ import Testing
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `the leader of a standby cluster is a standby by design`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.recordInheritedLeadership()
         memory.update(with: Self.found.ofStandbyCluster)
         #expect(memory.mayInheritPromotion == false)

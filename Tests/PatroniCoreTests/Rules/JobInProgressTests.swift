@@ -14,7 +14,7 @@ import Testing
     static let promoting = Observation.primary.server(.standby()).busy(
         .promote, for: .seconds(3600), isPastReturn: true)
     /// It was at `position` then, when it was last seen to move.
-    static func replayed(_ position: UInt64, secondsAgo: Int) -> (inout RuleMemory) -> Void {
+    static func replayed(_ position: UInt64, secondsAgo: Int) -> (inout RuleState) -> Void {
         let then = promoting.server(.standby(at: position)).with { $0.now = .start - .seconds(secondsAgo) }
         return { $0.update(with: then) }
     }

@@ -130,8 +130,8 @@ import Testing
     @Test func `a promotion that was called off starts no back-off`() {
         var world = World()
         world.renewal = .lostTo("beta")
-        let seen = Transcript.of(.primary.server(.standby()).busy(.promote), RuleMemory(), world)
-        #expect(seen.turn.memory.raceBackoffUntil == nil)
+        let seen = Transcript.of(.primary.server(.standby()).busy(.promote), RuleState(), world)
+        #expect(seen.turn.ruleState.raceBackoffUntil == nil)
         #expect(seen.again == .zero)
     }
 }

@@ -47,7 +47,7 @@ import Testing
             "a primary whose agent is dead goes on writing: that keeps nobody from leading for longer than a loop",
             beta,
             memory: { $0.unlockedSince = .start - .seconds(11) },
-            world: { $0.peers = [.standby("gamma", at: 101).with { $0.isReceiving = true }] },
+            world: { $0.peers = [.standby("gamma", at: 101).with { $0.isReceivingWAL = true }] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "who is ahead and receives nothing more stays ahead", beta,

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Memory") struct MemoryTests {
     @Test func aCopyThatIsStartedAsAStandbyIsNoPrimaryThoughItsControlDataSaySo() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .crashedPrimary)
         #expect(memory.role == .primary)
         memory.recordJobStart(.start(.standby(.member("beta"))), at: .start)
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test func `a promotion that nobody saw has begun a timeline all the same`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .standby)
         memory.recordJobStart(.promote, at: .start)
         memory.recordJobEnd(.promote, .cancelled, at: .start, settings: ClusterSettings())
@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test func `after maintenance mode the log is compared again, though nothing seems to have changed`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.found(.none)
         memory.update(with: .standby)
         memory.update(with: .standby.paused)
@@ -42,27 +42,27 @@ import Testing
 
     @Test(arguments: [ServerStatus.unresponsive("no answer in 2 s"), .starting])
     func `a server that tells nothing is what its files say, when its agent has just started`(_ status: ServerStatus) {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .primary.server(status))
         #expect(memory.role == .primary)
-        memory = RuleMemory()
+        memory = RuleState()
         memory.update(with: .standby.server(status))
         #expect(memory.role == .replica)
     }
 
     @Test func `what the agent has made of a server it doesn't read from files`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .crashedPrimary)
         memory.recordJobStart(.start(.standby(.member("beta"))), at: .start)
         memory.update(with: .crashedPrimary.server(.starting))
         #expect(memory.role == .demoted)
-        memory = RuleMemory()
+        memory = RuleState()
         memory.update(with: .primary.server(.starting).busy(.bootstrap))
         #expect(memory.role == .uninitialized)
     }
 
     @Test func `a promotion begins a timeline of our own, until the log has become a leader's`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.recordJobStart(.promote, at: .start)
         memory.update(with: .standby.server(.standby(timeline: 2)))
         #expect(memory.ownTimeline == .pending)
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `what a stopped primary runs on is its own until somebody sends it more`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .crashedPrimary)
         #expect(memory.ownTimeline == .inheritedUnknown)
         let progress = StandbyProgress(received: nil, replayed: LSN(100))
@@ -90,27 +90,27 @@ import Testing
         #expect(memory.ownTimeline == .inherited(Timeline(3)))
         streaming.update(with: .standby)
         #expect(streaming.ownTimeline == nil)
-        var standby = RuleMemory()
+        var standby = RuleState()
         standby.update(with: .stoppedStandby)
         #expect(standby.ownTimeline == nil)
         // Found running by an agent that has just started, and stopped beside another leader.
-        var second = RuleMemory()
+        var second = RuleState()
         second.role = .primary
         second.recordJobEnd(.demote(.immediate), .succeeded, at: .start, settings: ClusterSettings())
         #expect(second.ownTimeline == .inheritedUnknown)
     }
 
     @Test func `a job that was called off may have done what it was for`() {
-        var turn = Cycle(.primary.busy(.promote), RuleMemory())
+        var turn = DecisionCycle(.primary.busy(.promote), RuleState())
         turn.record(.ended(.cancelJob, .succeeded))
-        #expect(turn.memory.role == .primary && turn.memory.raceBackoffUntil == nil && turn.observation.job == nil)
-        turn = Cycle(.primary.busy(.promote), RuleMemory())
+        #expect(turn.ruleState.role == .primary && turn.ruleState.raceBackoffUntil == nil && turn.observation.job == nil)
+        turn = DecisionCycle(.primary.busy(.promote), RuleState())
         turn.record(.ended(.cancelJob, .failed("PostgreSQL ended")))
-        #expect(turn.memory.raceBackoffUntil != nil)
+        #expect(turn.ruleState.raceBackoffUntil != nil)
     }
 
     @Test func `a primary that could not be stopped has to be stopped again`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         let silent = Observation.primary.server(.unresponsive("no answer in 2 s"))
         memory.update(with: silent)
         memory.recordJobEnd(
@@ -123,7 +123,7 @@ import Testing
     }
 
     @Test func aPrimaryThatIsStartedAgainStaysOne() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.update(with: .crashedPrimary)
         memory.recordJobStart(.start(.primary), at: .start)
         #expect(memory.role == .primary)

@@ -19,19 +19,19 @@ import Testing
     }
 
     @Test func `only what a leader writes counts`() {
-        #expect(RaceBasis(cluster(100)).change(in: cluster(100)) == nil)
-        #expect(RaceBasis(cluster(100)).change(in: cluster(101)) == "the position was 0/64 and is 0/65")
-        #expect(RaceBasis(cluster(nil)).change(in: cluster(1)) == "the position was unknown and is 0/1")
+        #expect(LeaderRaceSnapshot(cluster(100)).change(in: cluster(100)) == nil)
+        #expect(LeaderRaceSnapshot(cluster(100)).change(in: cluster(101)) == "the position was 0/64 and is 0/65")
+        #expect(LeaderRaceSnapshot(cluster(nil)).change(in: cluster(1)) == "the position was unknown and is 0/1")
         #expect(
-            RaceBasis(cluster(100, Self.history(1))).change(in: cluster(100, Self.history(1, 2)))
+            LeaderRaceSnapshot(cluster(100, Self.history(1))).change(in: cluster(100, Self.history(1, 2)))
                 == "the timeline was 2 and is 3")
         var other = cluster(100)
         other.members = []
-        #expect(RaceBasis(cluster(100)).change(in: other) == nil)
+        #expect(LeaderRaceSnapshot(cluster(100)).change(in: other) == nil)
     }
 
     @Test func `what is certain needs no second look`() {
-        var basis = RaceBasis(cluster(100))
+        var basis = LeaderRaceSnapshot(cluster(100))
         #expect(basis.needsVerification)
         basis.recordNoInterveningLeader()
         #expect(!basis.needsVerification)
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func `a race can end when the store has said since that the key is ours`() {
-        var basis = RaceBasis(cluster(100))
+        var basis = LeaderRaceSnapshot(cluster(100))
         for leader in [nil, "beta"] as [MemberName?] {
             basis.observe(cluster(100, leader: leader), me: "alpha")
             #expect(!basis.canEnd)

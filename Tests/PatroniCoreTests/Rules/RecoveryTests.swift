@@ -9,7 +9,7 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Recovery") struct RecoveryTests {
-    static let failedStart: @Sendable (inout RuleMemory) -> Void = {
+    static let failedStart: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(.start(.primary), .failed("could not bind"), at: .start - .seconds(2), settings: ClusterSettings())
     }
 
@@ -39,7 +39,7 @@ import Testing
             fires: "recovery/restart-the-primary", then: .begins(.start(.primary))),
         Row(
             "a leader that failed to start gives the key away", .crashedPrimary, memory: failedStart,
-            fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderLock],
+            fires: "recovery/leader-failed-to-start", doing: [.announceRole(.demoted), .releaseLeaderLock],
             then: .settles(.releasedAfterFailedStart)),
         Row(
             "a standby that failed to start is not started again at once", .stoppedStandby, memory: failedStart,
@@ -113,7 +113,7 @@ import Testing
     static let mayRemove: @Sendable (inout ClusterSettings) -> Void = {
         $0.removeDataDirectoryOnDivergedTimelines = true
     }
-    static func found(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleMemory) -> Void {
+    static func found(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleState) -> Void {
         {
             $0.wasDemoted(secondsAgo: 20)
             $0.recordJobEnd(
@@ -156,7 +156,7 @@ import Testing
         Row(
             "but only when its first checkpoint is written",
             former.settings(rewinds).cluster { cluster in cluster.change("beta") { $0.awaitsCheckpoint = true } },
-            memory: found(.diverged), fires: "recovery/rewind-checkpoint", then: .settles(.waitingForCheckpoint("beta"))
+            memory: found(.diverged), fires: "recovery/rewind-checkpoint", then: .settles(.waitingForCheckpointBeforeRewind("beta"))
         ),
         Row(
             "the last rewind was called off: again, but not at once", former.settings(rewinds),
@@ -209,11 +209,11 @@ import Testing
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `another leader is another comparison`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         Self.found(.none)(&memory)
         let first = Transcript.of(Self.former, memory)
-        #expect(first.turn.memory.divergence == .none)
-        let second = Transcript.of(Self.former.ledBy("gamma"), first.turn.memory)
+        #expect(first.turn.ruleState.divergence == .none)
+        let second = Transcript.of(Self.former.ledBy("gamma"), first.turn.ruleState)
         #expect(second.end == .begins(.checkDivergence(from: "gamma")))
     }
 }

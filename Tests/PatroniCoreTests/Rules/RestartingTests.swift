@@ -11,7 +11,7 @@ import Testing
     static let stopped = Observation.crashedPrimary.paused.unlocked.noLease
 
     private func isPrimaryAgain(_ now: Observation, role: MemberRole = .primary) -> Bool {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.role = role
         return Situation(now, memory).restartsAsPrimary
     }

@@ -175,9 +175,9 @@ extension Seal {
 
     @Test func `who has sealed streams from nobody until there is a newer sync`() {
         let sealed = Observation.sealed
-        #expect(Situation(sealed, RuleMemory()).followTarget == .nobody)
+        #expect(Situation(sealed, RuleState()).followTarget == .nobody)
         let newer = sealed.cluster { $0.sync.version = KeyVersion(6) }
-        #expect(Situation(newer, RuleMemory()).followTarget == .member("alpha"))
+        #expect(Situation(newer, RuleState()).followTarget == .member("alpha"))
     }
 
     @Test func `a seal survives on disk, and only its own member's`() {
@@ -233,7 +233,7 @@ extension Seal {
         allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
         // A promise that is over is none.
         #expect(allowance.beginHeartbeatRound(at: after(2000), by: "alpha") == nil)
-        #expect(!allowance.isExposed)
+        #expect(!allowance.isEarlyTakeoverPossible)
     }
 
     @Test func `it ends two seconds after the first heartbeat when nobody answers`() {

@@ -9,9 +9,9 @@ import Testing
 
 extension Observation {
     /// The cluster is a standby of the one at `elsewhere`.
-    var ofStandbyCluster: Observation { settings { $0.standbyCluster = RemoteSource(["host": "elsewhere"]) } }
+    var ofStandbyCluster: Observation { settings { $0.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) } }
     /// It only has the other cluster's archive.
-    var ofArchiveCluster: Observation { settings { $0.standbyCluster = RemoteSource(["restore_command": "cp"]) } }
+    var ofArchiveCluster: Observation { settings { $0.standbyCluster = StandbyClusterSource(["restore_command": "cp"]) } }
     /// alpha, the standby leader, streaming from elsewhere.
     static var standbyLeader: Observation {
         primary.server(.standby()).control { $0.state = .inArchiveRecovery }.ofStandbyCluster
@@ -21,7 +21,7 @@ extension Observation {
     static var stoppedStandbyLeader: Observation { standbyLeader.server(.stopped) }
 }
 
-extension RuleMemory {
+extension RuleState {
     mutating func wasStandbyLeader() { recordRole(.standbyLeader) }
     mutating func comparedWithRemote(_ divergence: Divergence, secondsAgo: Int = 0) {
         recordJobEnd(
@@ -32,7 +32,7 @@ extension RuleMemory {
 
 @Suite("A standby cluster") struct StandbyClusterTests {
     @Test func `a rewind to the other site is no comparison with a leader that was promoted meanwhile`() {
-        var (before, after) = (RuleMemory(), RuleMemory())
+        var (before, after) = (RuleState(), RuleState())
         before.recordJobEnd(
             .rewind(from: .remote), .succeeded, at: .start, settings: Observation.standby.ofStandbyCluster.settings)
         after.recordJobEnd(.rewind(from: .remote), .succeeded, at: .start, settings: ClusterSettings())
@@ -40,8 +40,8 @@ extension RuleMemory {
     }
 
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
-    static let leads: @Sendable (inout RuleMemory) -> Void = { $0.wasStandbyLeader() }
-    static func led(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleMemory) -> Void {
+    static let leads: @Sendable (inout RuleState) -> Void = { $0.wasStandbyLeader() }
+    static func led(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout RuleState) -> Void {
         {
             $0.wasStandbyLeader()
             $0.comparedWithRemote(divergence, secondsAgo: secondsAgo)
@@ -55,12 +55,12 @@ extension RuleMemory {
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
             fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
-            "the remote says why it sends nothing", silent.with { $0.streamObstacle = .refused("no slot") },
+            "the remote says why it sends nothing", silent.with { $0.streamingObstacle = .refused("no slot") },
             memory: led(.none), fires: "standby-leader/not-streaming",
             then: .settles(.standbyLeadingNotStreaming(.refused("no slot")))),
         Row(
             "a standby that has the key becomes standby leader, and is not promoted", .standbyLeader,
-            fires: "standby-leader/become", doing: [.announce(.standbyLeader)], then: .settles(.standbyLeaderByHolding)),
+            fires: "standby-leader/become", doing: [.announceRole(.standbyLeader)], then: .settles(.standbyLeaderByHolding)),
         Row(
             "it follows the remote from then on", .standbyLeader, memory: leads, world: { $0.upstream = .needsReload },
             fires: "standby-leader/change-upstream", then: .begins(.follow(.remote, restart: false))),
@@ -160,24 +160,24 @@ extension RuleMemory {
             then: .settles(.followingOldStandbyLeader)),
         Row(
             "another member took over: we are a replica again", .standby.ofStandbyCluster, memory: leads,
-            fires: "following/step-down", doing: [.announce(.replica)], then: .settles(.followingStandbyLeader("alpha"))
+            fires: "following/step-down", doing: [.announceRole(.replica)], then: .settles(.followingStandbyLeader("alpha"))
         ),
 
         // The race
         Row(
             "the healthiest member takes the key and stays a standby", .standby.unlocked.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "an older timeline does not matter",
             .standby.unlocked.history(9).settings { $0.checkTimeline = true }.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "synchronous mode does not matter either (HA-193)",
             .standby.unlocked.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["gamma"]) }
                 .settings { $0.synchronousMode = .on }.ofStandbyCluster,
-            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announce(.standbyLeader)],
+            fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "positions do", .standby.unlocked.ofStandbyCluster, world: { $0.peers = [.standby("gamma", at: 101)] },
@@ -186,13 +186,13 @@ extension RuleMemory {
             "a remote that goes on writing keeps nobody from leading for longer than a loop",
             .standby.unlocked.ofStandbyCluster, memory: { $0.unlockedSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won-standby-cluster",
-            doing: [.acquireLeaderLock, .announce(.standbyLeader)], then: .settles(.standbyLeaderByAcquiring)),
+            doing: [.acquireLeaderLock, .announceRole(.standbyLeader)], then: .settles(.standbyLeaderByAcquiring)),
         Row(
             "nor when the cluster was promoted while nobody led it",
             .standby.unlocked,
             memory: {
                 $0.unlockedSince = .start - .seconds(11)
-                $0.target = .remote
+                $0.configuredUpstream = .remote
             }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
@@ -204,7 +204,7 @@ extension RuleMemory {
             "paused: the operator's candidate takes over, and the request is done with",
             .standby.unlocked.paused.asked(.failover(to: "beta")).ofStandbyCluster,
             fires: "leader-race/won-clear-request",
-            doing: [.acquireLeaderLock, .clearFailoverRequest, .announce(.standbyLeader)],
+            doing: [.acquireLeaderLock, .clearFailoverRequest, .announceRole(.standbyLeader)],
             then: .settles(.standbyLeaderByAcquiring)),
     ]
 
@@ -213,7 +213,7 @@ extension RuleMemory {
 
 @Suite("A standby cluster begins and comes back") struct StandbyClusterLifeTests {
     static let leads = StandbyClusterTests.leads
-    static let created: @Sendable (inout RuleMemory) -> Void = {
+    static let created: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(.bootstrapStandbyLeader, .succeeded, at: .start, settings: ClusterSettings())
     }
     static let new = Observation.standby.with { $0.lastClusterWithLeader = nil }.ofStandbyCluster.cluster {
@@ -224,7 +224,7 @@ extension RuleMemory {
     static let rows: [Row] = [
         Row(
             "nobody has created the cluster: copy the remote", .empty.brandNew.ofStandbyCluster,
-            fires: "empty-data-directory/claim-answered", doing: [.claimInitialize],
+            fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey],
             then: .begins(.bootstrapStandbyLeader)),
         Row(
             "the copy runs: publish it, as a standby leader", new, memory: created,
@@ -280,7 +280,7 @@ extension RuleMemory {
             memory: {
                 leads(&$0)
                 $0.recordJobEnd(.start(.standbyLeader), .failed("x"), at: .start, settings: ClusterSettings())
-            }, fires: "recovery/leader-failed-to-start", doing: [.announce(.demoted), .releaseLeaderLock],
+            }, fires: "recovery/leader-failed-to-start", doing: [.announceRole(.demoted), .releaseLeaderLock],
             then: .settles(.releasedAfterFailedStart)),
         Row(
             "a primary that was stopped to become standby leader",
@@ -319,10 +319,10 @@ extension RuleMemory {
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `a standby leader stays one from turn to turn`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         memory.wasStandbyLeader()
         let seen = Transcript.of(.standbyLeader, memory)
-        #expect(seen.turn.memory.role == .standbyLeader)
+        #expect(seen.turn.ruleState.role == .standbyLeader)
         memory.recordJobEnd(.promote, .succeeded, at: .start, settings: ClusterSettings())
         #expect(memory.role == .primary)
     }
@@ -337,7 +337,7 @@ extension RuleMemory {
             .compute(for: "alpha", tags: Tags(), isLeader: true, cluster: cluster, settings: settings)
         }
         #expect(wanted().logical.keys.contains("l") && wanted().physical["q"] != nil)
-        settings.standbyCluster = RemoteSource(["host": "h"])
+        settings.standbyCluster = StandbyClusterSource(["host": "h"])
         #expect(wanted().logical.isEmpty && wanted().physical["q"] != nil)
     }
 }

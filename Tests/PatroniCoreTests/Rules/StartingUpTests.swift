@@ -10,7 +10,7 @@ import Testing
 @Suite("Starting up") struct StartingUpTests {
     static let leader = Observation.crashedPrimary.server(.starting)
     static let standby = Observation.stoppedStandby.server(.starting)
-    static let since: @Sendable (Int) -> @Sendable (inout RuleMemory) -> Void = { seconds in
+    static let since: @Sendable (Int) -> @Sendable (inout RuleState) -> Void = { seconds in
         {
             $0.wasPrimary()
             $0.startingSince = .start - .seconds(seconds)
@@ -27,7 +27,7 @@ import Testing
         Row(
             "but when nobody can", leader, memory: since(300),
             world: { $0.peers = [.silent("beta"), .silent("gamma")] },
-            fires: "starting-up/nobody-else", then: .settles(.startTimeoutNoFailover)),
+            fires: "starting-up/nobody-else", then: .settles(.startTimedOutWithoutFailoverCandidate)),
         Row(
             "somebody else leads: it must not come up as a primary", leader.ledBy("beta"), memory: since(5),
             fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
@@ -60,7 +60,7 @@ import Testing
 
 @Suite("Not answering") struct NotAnsweringTests {
     static let leader = Observation.primary.server(.unresponsive("no answer in 2 s"))
-    static let silentFor: @Sendable (Int) -> @Sendable (inout RuleMemory) -> Void = { seconds in
+    static let silentFor: @Sendable (Int) -> @Sendable (inout RuleState) -> Void = { seconds in
         {
             $0.wasPrimary()
             $0.unresponsiveSince = .start - .seconds(seconds)
@@ -68,12 +68,12 @@ import Testing
     }
 
     @Test func `the final check comes immediately before the kill`() {
-        var memory = RuleMemory()
+        var memory = RuleState()
         Self.silentFor(15)(&memory)
-        let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .ask(.statusOfPeers) }
+        let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .fetch(.statusOfPeers) }
         #expect(
             Array(decisions.prefix(3)) == [
-                .ask(.statusOfPeers), .ask(.liveness), .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
+                .fetch(.statusOfPeers), .fetch(.liveness), .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
             ])
     }
 

@@ -29,6 +29,6 @@ import Testing
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `a shorter suspension is left alone`() {
-        #expect(Suspension.table.verdict(Situation(Self.suspended(for: .seconds(29)), RuleMemory())) == nil)
+        #expect(Suspension.table.verdict(Situation(Self.suspended(for: .seconds(29)), RuleState())) == nil)
     }
 }

@@ -56,11 +56,11 @@ import Testing
         Row(
             "quorum commit: a voter that still receives is not counted yet",
             beta(.quorum, quorum).cluster { $0.change("gamma") { $0.sealing = SealingStatus() } },
-            world: { $0.peers = [.standby("gamma").with { $0.isReceiving = true }] },
+            world: { $0.peers = [.standby("gamma").with { $0.isReceivingWAL = true }] },
             fires: "leader-race/too-few-votes", then: .settles(.tooFewVotes(0, quorum: 1))),
         Row(
             "quorum commit: Patroni's members never leave, and are counted as they are", beta(.quorum, quorum),
-            world: { $0.peers = [.standby("gamma").with { $0.isReceiving = true }] },
+            world: { $0.peers = [.standby("gamma").with { $0.isReceivingWAL = true }] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "quorum commit: too few voters answer",

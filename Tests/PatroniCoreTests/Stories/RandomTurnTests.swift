@@ -10,7 +10,7 @@ import Testing
     struct Case {
         var seed: UInt64
         var now: Observation
-        var memory: RuleMemory
+        var memory: RuleState
         var world: World
         var seen: Transcript
 
@@ -26,7 +26,7 @@ import Testing
         }
 
         var hasKey: Bool {
-            seen.turn.facts.renewal == .held || seen.turn.facts.acquisition == .held
+            seen.turn.facts.lockRenewal == .held || seen.turn.facts.lockAcquisition == .held
         }
         var isPaused: Bool { now.settings.isPaused }
         var cluster: Cluster? { if case .cluster(let cluster) = now.dcs { cluster } else { nil } }
@@ -63,7 +63,7 @@ import Testing
 
     @Test func `every turn ends, by a rule`() {
         Self.always("a turn must end by a rule", 20_000) { one in
-            one.seen.path.count < Cycle.maximumSteps && one.seen.end != nil
+            one.seen.path.count < DecisionCycle.maximumSteps && one.seen.end != nil
                 && !one.seen.path.contains { $0.hasPrefix("turn/") }
         }
     }
@@ -88,7 +88,7 @@ import Testing
 
     @Test func `a primary is started only under a key renewed this turn`() {
         Self.always("started as primary without the key") {
-            $0.seen.jobs.contains(.start(.primary)) ? $0.seen.turn.facts.renewal == .held : nil
+            $0.seen.jobs.contains(.start(.primary)) ? $0.seen.turn.facts.lockRenewal == .held : nil
         }
     }
 
@@ -160,7 +160,7 @@ import Testing
                 switch job {
                 case .bootstrap, .promote: false
                 // Crashed as the primary it still was: it is shut down properly before it becomes a standby.
-                case .start(.primary): one.seen.turn.memory.crashedAt != nil && one.memory.role == .primary
+                case .start(.primary): one.seen.turn.ruleState.crashedAt != nil && one.memory.role == .primary
                 default: true
                 }
             }
@@ -211,7 +211,7 @@ import Testing
     @Test func `a decision survives being written down and read again`() throws {
         try Self.always("the decoded inputs must give the same decisions", 500) { one in
             let observation = try JSON.parse(JSON(encoding: one.now).text()).decoded(Observation.self)
-            let memory = try JSON.parse(JSON(encoding: one.memory).text()).decoded(RuleMemory.self)
+            let memory = try JSON.parse(JSON(encoding: one.memory).text()).decoded(RuleState.self)
             let decisions = try JSON.parse(JSON(encoding: one.seen.decisions).text()).decoded([Decision].self)
             return observation == one.now && memory == one.memory
                 && decisions == Transcript.of(observation, memory, one.world).decisions

@@ -135,7 +135,7 @@ extension ModelCluster {
         guard !self[name].isAlive else { return }
         self[name].isAlive = true
         self[name].aliveSince = now
-        self[name].memory = RuleMemory()
+        self[name].memory = RuleState()
         self[name].lease = .none
         self[name].lastClusterWithLeader = nil
         self[name].failsafeMap = FailsafeMap()

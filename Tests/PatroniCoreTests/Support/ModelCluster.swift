@@ -114,14 +114,14 @@ struct ModelCluster {
     private mutating func turn(_ index: Int) {
         let member = members[index]
         if member.canReachStore { readStore(index) }
-        var turn = Cycle(observation(index), member.memory)
+        var turn = DecisionCycle(observation(index), member.memory)
         var again: Duration?
         deciding: while true {
             let verdict = turn.next()
             members[index].rules.append(verdict.rule)
-            members[index].memory = turn.memory
+            members[index].memory = turn.ruleState
             switch verdict.decision {
-            case .ask(.statusOfPeers):
+            case .fetch(.statusOfPeers):
                 turn.record(
                     .peers(
                         Situation.otherMembers(
@@ -130,10 +130,10 @@ struct ModelCluster {
                         )
                         .map { PeerStatus(name: $0.name, response: self[$0.name].answer(at: now)) }))
             // Nobody takes part in sealed failover here; the simulator has it.
-            case .ask(.leaderReachability): turn.record(.membersReachingLeader([]))
-            case .ask(.liveness): turn.record(.liveness(.noSign))
-            case .ask(.failsafe(let circle, by: _)): turn.record(askFailsafe(circle, index))
-            case .ask(.upstream(let target)):
+            case .fetch(.leaderReachability): turn.record(.membersReachingLeader([]))
+            case .fetch(.liveness): turn.record(.liveness(.noSign))
+            case .fetch(.failsafe(let circle, by: _)): turn.record(askFailsafe(circle, index))
+            case .fetch(.upstream(let target)):
                 turn.record(.upstream(members[index].upstream == target ? .upToDate : .needsReload))
             case .act(let action, _): turn.record(perform(action, index))
             case .settled(let reason, let pause):
@@ -146,7 +146,7 @@ struct ModelCluster {
                 break deciding
             }
         }
-        members[index].memory = turn.memory
+        members[index].memory = turn.ruleState
         publish(index)
         let pause = max(Self.tick, min(again ?? member.settings.loopWait, member.settings.loopWait))
         members[index].nextTurn = now + pause
@@ -176,7 +176,7 @@ struct ModelCluster {
         }
         switch action {
         case .renewLeaderLock, .acquireLeaderLock: return leaderKey(action, index)
-        case .claimInitialize:
+        case .createInitializeKey:
             guard store.initialize == .absent else { return .written(action, .conflict) }
             store.initialize = .inProgress
             return .written(action, .written(nil))
@@ -190,7 +190,7 @@ struct ModelCluster {
             return .done(action)
         case .takeOver, .reclaimLeaderLock: return .leaderLock(action, .lostTo(nil), .none)
         case .repairRestoredKeys: break
-        case .announce, .assumeInitialRole, .recordHistory, .resumeReplay, .seal, .disconnectUpstream:
+        case .announceRole, .assumeInitialRole, .recordHistory, .resumeReplay, .seal, .disconnectUpstream:
             if action == .recordHistory { recordHistory(member) }
             return .done(action)
         case .releaseLeaderLock:
@@ -240,7 +240,7 @@ struct ModelCluster {
 extension Action {
     fileprivate var needsStore: Bool {
         switch self {
-        case .begin, .cancelJob, .announce, .recordHistory: false
+        case .begin, .cancelJob, .announceRole, .recordHistory: false
         default: true
         }
     }

@@ -8,7 +8,7 @@ struct ModelMember {
     enum Server: Hashable { case stopped, starting(asPrimary: Bool), primary, standby }
 
     let name: MemberName
-    var memory = RuleMemory()
+    var memory = RuleState()
     var lease = Lease.none
     var job: RunningJob?
     var jobEnds = Moment.start

@@ -23,7 +23,7 @@ extension SeededRandom {
 
     mutating func request() -> FailoverRequest? {
         guard chance(35) else { return nil }
-        let time = maybe(40, ScheduledTime(.noon + .seconds(number(-40...40)), offset: 1800 * number(-4...4)))
+        let time = maybe(40, ScheduledTime(.noon + .seconds(number(-40...40)), utcOffsetSeconds: 1800 * number(-4...4)))
         return FailoverRequest(
             leader: maybe(60, pick(Self.names)), candidate: maybe(60, pick(Self.names + ["delta"])), scheduledAt: time)
     }
@@ -97,7 +97,7 @@ extension SeededRandom {
         settings.synchronousMode = pick([.off, .off, .off, .on, .quorum])
         settings.isFailsafeModeEnabled = chance(40)
         if chance(15) { settings.primaryRaceBackoff = .seconds(number(1...60)) }
-        if chance(15) { settings.standbyCluster = RemoteSource(["host": "elsewhere"]) }
+        if chance(15) { settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
         return settings
     }
 
@@ -139,8 +139,8 @@ extension SeededRandom {
         return now
     }
 
-    mutating func memory() -> RuleMemory {
-        var memory = RuleMemory()
+    mutating func memory() -> RuleState {
+        var memory = RuleState()
         memory.role = pick([.primary, .replica, .demoted, .uninitialized, .standbyLeader])
         memory.divergence = pick([
             .unchecked, .none, .diverged, .unknown("timeout"), .rewindFailed("exit code 1"), .needsReinit("forked"),
@@ -153,10 +153,10 @@ extension SeededRandom {
         memory.unresponsiveSince = maybe(50, moment(-60...0))
         memory.raceBackoffUntil = maybe(15, moment(-10...30))
         memory.unlockedSince = maybe(50, moment(-60...0))
-        memory.target = maybe(40, pick([.nobody, .member("alpha")]))
+        memory.configuredUpstream = maybe(40, pick([.nobody, .member("alpha")]))
         memory.earlierPosition = maybe(50, LSN(position()))
-        memory.retargetedAt = maybe(30, moment(-20...0))
-        memory.comparedAt = maybe(50, moment(-20...0))
+        memory.upstreamChangedAt = maybe(30, moment(-20...0))
+        memory.divergenceCheckedAt = maybe(50, moment(-20...0))
         memory.lastFollowed = maybe(60, .init(leader: pick(Self.names), timeline: nil))
         return memory
     }

@@ -29,13 +29,13 @@ struct World: Sendable, Hashable {
             }
         }
         switch decision {
-        case .ask(.liveness): return .liveness(liveness)
-        case .ask(.leaderReachability): return .membersReachingLeader(hearing)
+        case .fetch(.liveness): return .liveness(liveness)
+        case .fetch(.leaderReachability): return .membersReachingLeader(hearing)
         case .act(.takeOver, _): return .leaderLock(.takeOver, acquisition, lease(acquisition))
         case .act(.reclaimLeaderLock, _): return .leaderLock(.reclaimLeaderLock, acquisition, lease(acquisition))
-        case .ask(.statusOfPeers): return .peers(peers.filter { $0.name != now.me })
-        case .ask(.upstream): return .upstream(upstream)
-        case .ask(.failsafe):
+        case .fetch(.statusOfPeers): return .peers(peers.filter { $0.name != now.me })
+        case .fetch(.upstream): return .upstream(upstream)
+        case .fetch(.failsafe):
             let answers = FailsafeResponses(failsafe)
             return .failsafe(
                 answers,
@@ -43,10 +43,10 @@ struct World: Sendable, Hashable {
                     now.lease, sentAt: now.now, receivedAt: now.now + takes, now.settings))
         case .act(.renewLeaderLock, _): return .leaderLock(.renewLeaderLock, renewal, lease(renewal))
         case .act(.acquireLeaderLock, _): return .leaderLock(.acquireLeaderLock, acquisition, lease(acquisition))
-        case .act(.claimInitialize, _): return .written(.claimInitialize, claim)
+        case .act(.createInitializeKey, _): return .written(.createInitializeKey, claim)
         case .act(let action, _):
             switch action {
-            case .recordHistory, .announce, .assumeInitialRole, .begin, .cancelJob, .seal: return .done(action)
+            case .recordHistory, .announceRole, .assumeInitialRole, .begin, .cancelJob, .seal: return .done(action)
             default: return .written(action, .written(nil))
             }
         case .settled, .halt, .withdraw: return nil
@@ -65,7 +65,7 @@ enum Then: Sendable, Hashable {
 struct Transcript: Sendable {
     var path: [String] = []
     var decisions: [Decision] = []
-    var turn: Cycle
+    var turn: DecisionCycle
 
     /// Actions in order, without renewing the key, which every leader does, and without jobs.
     var deeds: [Action] {
@@ -93,9 +93,9 @@ struct Transcript: Sendable {
 
     /// Drives a turn until it settles.
     static func of(
-        _ now: Observation, _ memory: RuleMemory = RuleMemory(), _ world: World = World(), tables: [RuleTable] = Rules.tables
+        _ now: Observation, _ memory: RuleState = RuleState(), _ world: World = World(), tables: [RuleTable] = Rules.tables
     ) -> Transcript {
-        var transcript = Transcript(turn: Cycle(now, memory))
+        var transcript = Transcript(turn: DecisionCycle(now, memory))
         while true {
             let verdict = transcript.turn.next(tables)
             transcript.path.append(verdict.rule)
@@ -111,14 +111,14 @@ struct Transcript: Sendable {
 struct Row: Sendable, CustomTestStringConvertible {
     var sentence: String
     var now: Observation
-    var memory = RuleMemory()
+    var memory = RuleState()
     var world = World()
     var rule: String
     var deeds: [Action]
     var then: Then
 
     init(
-        _ sentence: String, _ now: Observation, memory: (inout RuleMemory) -> Void = { _ in },
+        _ sentence: String, _ now: Observation, memory: (inout RuleState) -> Void = { _ in },
         world: (inout World) -> Void = { _ in }, fires rule: String, doing deeds: [Action] = [], then: Then
     ) {
         self.sentence = sentence
@@ -150,7 +150,7 @@ struct Row: Sendable, CustomTestStringConvertible {
     }
 }
 
-extension RuleMemory {
+extension RuleState {
     /// A member that has been running as a primary.
     mutating func wasPrimary() { recordRole(.primary) }
     mutating func wasDemoted(secondsAgo: Int = 0) {

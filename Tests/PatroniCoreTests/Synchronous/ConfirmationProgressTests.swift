@@ -6,7 +6,7 @@ import PatroniSupport
 import Testing
 
 @Suite("Standbys that confirm nothing") struct ConfirmationProgressTests {
-    typealias View = SynchronousReplication.View
+    typealias View = SynchronousReplication.StepInput
 
     /// beta is synchronous and stands at `beta`, gamma at the end of the log; ttl is 30 s.
     private func view(

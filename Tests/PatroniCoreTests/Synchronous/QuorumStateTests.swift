@@ -21,7 +21,7 @@ private enum Small {
                                     body(
                                         QuorumState(
                                             voters: voters, quorum: quorum, count: count, names: synchronous,
-                                            confirmed: confirmed, active: active, desiredCount: wanted))
+                                            confirmed: confirmed, desiredStandbys: active, desiredCount: wanted))
                                 }
                             }
                         }
@@ -51,7 +51,7 @@ extension QuorumState {
         case .publish(let voters, let quorum), .reset(let voters, let quorum):
             (next.voters, next.quorum) = (voters, quorum)
         case .wait(let count, let names): (next.count, next.names, next.confirmed) = (count, names, [])
-        case .restart: next.confirmed = names
+        case .checkAgain: next.confirmed = names
         case .done: break
         }
         return next
@@ -111,16 +111,16 @@ extension QuorumState {
                 steps += 1
             }
             #expect(steps < 8, "\(start)")
-            #expect(state.voters == start.active && state.names == start.active)
-            #expect(state.count == min(start.desiredCount, start.active.count))
-            #expect(state.quorum == start.active.count - state.count)
+            #expect(state.voters == start.desiredStandbys && state.names == start.desiredStandbys)
+            #expect(state.count == min(start.desiredCount, start.desiredStandbys.count))
+            #expect(state.quorum == start.desiredStandbys.count - state.count)
         }
     }
 
     @Test func `the new primary's first state is safe, for old commits and for its own`() {
         var commits = 0
         Small.states { state in
-            guard state.isSafe, state.active.isEmpty, state.desiredCount == 1 else { return }
+            guard state.isSafe, state.desiredStandbys.isEmpty, state.desiredCount == 1 else { return }
             let old = SyncState(
                 leader: "l", quorum: state.quorum, standbys: state.voters.sorted().map { MemberName($0) })
             for winner in Small.names + ["l"] {
@@ -151,14 +151,14 @@ extension QuorumState {
         active: Set<String>, wanted: Int = 1
     ) -> QuorumState {
         QuorumState(
-            voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names, active: active,
+            voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names, desiredStandbys: active,
             desiredCount: wanted)
     }
 
     @Test func `a standby that is gone lowers the quorum: PostgreSQL first, then the key (HA-205)`() {
         let start = state(["a", "b"], 1, 1, ["a", "b"], active: ["a"])
         #expect(start.next() == .wait(count: 1, of: ["a"]))
-        #expect(state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).next() == .restart)
+        #expect(state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).next() == .checkAgain)
         #expect(state(["a", "b"], 1, 1, ["a"], active: ["a"]).next() == .publish(voters: ["a"], quorum: 0))
     }
 
@@ -196,7 +196,7 @@ extension QuorumState {
         let both: Set<String> = ["a", "b"]
         let start = state([], 0, 2, both, confirmed: ["b"], active: both, wanted: 2)
         #expect(start.next() == .publish(voters: both, quorum: 1))
-        #expect(state([], 0, 2, both, confirmed: [], active: both, wanted: 2).next() == .restart)
+        #expect(state([], 0, 2, both, confirmed: [], active: both, wanted: 2).next() == .checkAgain)
     }
 
     @Test func `what is as it should be stays, confirmed by this agent or by the one before`() {

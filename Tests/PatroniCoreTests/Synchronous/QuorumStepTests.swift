@@ -7,7 +7,7 @@ import PatroniSupport
 import Testing
 
 @Suite("Steps of quorum commit") struct QuorumStepTests {
-    typealias View = SynchronousReplication.View
+    typealias View = SynchronousReplication.StepInput
     typealias Step = SynchronousReplication.Step
 
     private static let both: [StandbyStream] = [.of("beta", "quorum"), .of("gamma", "quorum")]
@@ -28,7 +28,7 @@ import Testing
     private func machine(_ view: View) -> SynchronousReplication {
         var machine = SynchronousReplication()
         machine.recordWrite(.written(KeyVersion(7)))
-        machine.recordNamesApplied(SynchronousNames(parsing: view.status.names) ?? .noStandby)
+        machine.recordNamesApplied(SynchronousNames(parsing: view.status.standbyNames) ?? .noStandby)
         return machine
     }
 
@@ -38,7 +38,7 @@ import Testing
         return machine.step(view)
     }
 
-    private func publish(_ names: [MemberName], _ quorum: Int, _ cause: SynchronousReplication.Cause = .quorum) -> Step
+    private func publish(_ names: [MemberName], _ quorum: Int, _ cause: SynchronousReplication.SyncWriteReason = .quorum) -> Step
     {
         .publish(SyncState(leader: "alpha", quorum: quorum, standbys: names), because: cause)
     }
@@ -107,7 +107,7 @@ import Testing
         now.status.position = LSN(200)
         #expect(machine.step(now) == .setNames(.any(1, of: ["beta"])))
         machine.recordNamesApplied(.any(1, of: ["beta"]))
-        now.status.names = "ANY 1 (beta)"
+        now.status.standbyNames = "ANY 1 (beta)"
         #expect(machine.step(now) == .wait)
         now.status.streams = [.of("beta", "quorum", at: 200)]
         #expect(machine.step(now) == publish(["beta"], 0))
@@ -124,7 +124,7 @@ import Testing
     @Test func `a primary that has just begun waits for who is on the way (HA-191)`() {
         var now = view(names: "ANY 1 (beta,gamma)", streams: [])
         now.now = .start
-        now.graceUntil = .start + .seconds(5)
+        now.reconnectDeadline = .start + .seconds(5)
         #expect(step(now) == .wait)
         now.now = .start + .seconds(5)
         #expect(step(now) == .setNames(.noStandby))
@@ -136,7 +136,7 @@ import Testing
         var now = view(
             names: "ANY 1 (beta,gamma)", streams: [], members: [.primary("alpha"), stopped, .replica("gamma")])
         now.now = .start
-        now.graceUntil = .start + .seconds(5)
+        now.reconnectDeadline = .start + .seconds(5)
         #expect(step(now) == .setNames(.any(1, of: ["gamma"])))
     }
 
@@ -175,10 +175,10 @@ import Testing
 
     @Test func `before PostgreSQL 10 the first ones are waited for (HA-194)`() {
         var old = view()
-        old.status.canWaitForAny = false
+        old.status.supportsQuorumCommit = false
         #expect(step(old) == .setNames(.first(1, of: ["beta", "gamma"])))
         var next = view(names: "1 (beta,gamma)", streams: [.of("beta", "sync"), .of("gamma", "potential")])
-        next.status.canWaitForAny = false
+        next.status.supportsQuorumCommit = false
         #expect(step(next) == publish(["beta", "gamma"], 1))
     }
 

@@ -152,7 +152,7 @@ struct QuorumWorld {
         }
     }
 
-    private var view: SynchronousReplication.View {
+    private var view: SynchronousReplication.StepInput {
         let streams = standbys.filter { nodes[$0]?.isStreaming == true }.map { name in
             let position = LSN(UInt64(nodes[name]?.log.count ?? 0) + 1)
             let word = inForce.method == .any ? "quorum" : inForce.waitsFor(name) ? "sync" : "potential"
@@ -161,10 +161,10 @@ struct QuorumWorld {
                 name: name, isStreaming: true, syncState: isListed ? word : "async", written: position,
                 flushed: position, replayed: position)
         }
-        return SynchronousReplication.View(
+        return SynchronousReplication.StepInput(
             me: leader, settings: settings, members: members, sync: read,
             status: SynchronousStatus(
-                names: inForce.text ?? "", commitLevel: "on", position: LSN(UInt64(end) + 1), streams: streams),
+                standbyNames: inForce.text ?? "", commitLevel: "on", position: LSN(UInt64(end) + 1), streams: streams),
             now: moment)
     }
 
@@ -224,7 +224,7 @@ struct QuorumWorld {
             return .standby(peer, at: UInt64(other.log.count) + 1, timeline: other.timeline)
                 .with { $0.tags = other.tags }
         }
-        return Transcript.of(now, RuleMemory(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiest))
+        return Transcript.of(now, RuleState(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiest))
     }
 
     private func lacksCommits(_ name: MemberName) -> Bool {

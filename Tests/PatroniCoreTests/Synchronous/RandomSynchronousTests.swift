@@ -108,7 +108,7 @@ private struct SynchronousModel {
 
     // MARK: the agent
 
-    private var view: SynchronousReplication.View {
+    private var view: SynchronousReplication.StepInput {
         let waiting = inForce
         let streams = standbys.sorted { $0.key < $1.key }.filter(\.value.isStreaming).map { name, standby in
             let position = LSN(standby.position)
@@ -122,10 +122,10 @@ private struct SynchronousModel {
             member.tags = standby.tags
             return member
         }
-        return SynchronousReplication.View(
+        return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members.sorted { $0.name < $1.name }, sync: read,
             status: SynchronousStatus(
-                names: inForce.text ?? "", commitLevel: "on", position: LSN(position), streams: streams))
+                standbyNames: inForce.text ?? "", commitLevel: "on", position: LSN(position), streams: streams))
     }
 
     mutating func act() -> SynchronousReplication.Step {

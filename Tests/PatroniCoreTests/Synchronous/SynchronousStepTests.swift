@@ -22,25 +22,25 @@ extension StandbyStream {
     }
 }
 
-extension SynchronousReplication.View {
+extension SynchronousReplication.StepInput {
     /// Everybody streams and nothing is synchronous yet.
     static func make(
         listed: [MemberName] = [], names: String = "", streams: [StandbyStream] = [.of("beta"), .of("gamma")],
         members: [Member] = [.primary("alpha"), .replica("beta"), .replica("gamma")],
         change: (inout ClusterSettings) -> Void = { _ in }
-    ) -> SynchronousReplication.View {
+    ) -> SynchronousReplication.StepInput {
         var settings = ClusterSettings()
         settings.synchronousMode = .on
         change(&settings)
-        return SynchronousReplication.View(
+        return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members,
             sync: SyncState(leader: "alpha", standbys: listed, version: KeyVersion(7)),
-            status: SynchronousStatus(names: names, commitLevel: "on", position: LSN(100), streams: streams))
+            status: SynchronousStatus(standbyNames: names, commitLevel: "on", position: LSN(100), streams: streams))
     }
 }
 
 @Suite("Steps of synchronous replication") struct SynchronousStepTests {
-    typealias View = SynchronousReplication.View
+    typealias View = SynchronousReplication.StepInput
     typealias Step = SynchronousReplication.Step
 
     /// The step of an agent all of whose writes have been answered.
@@ -48,12 +48,12 @@ extension SynchronousReplication.View {
         var machine = SynchronousReplication()
         machine.recordWrite(.written(KeyVersion(7)))
         // What is in force has been ordered by this agent, and it has had a look since.
-        let names = SynchronousNames(parsing: view.status.names) ?? .noStandby
+        let names = SynchronousNames(parsing: view.status.standbyNames) ?? .noStandby
         machine.recordNamesApplied(names)
         return machine.step(view)
     }
 
-    private func publish(_ names: [MemberName], _ cause: SynchronousReplication.Cause) -> Step {
+    private func publish(_ names: [MemberName], _ cause: SynchronousReplication.SyncWriteReason) -> Step {
         .publish(SyncState(leader: "alpha", standbys: names), because: cause)
     }
 
@@ -190,7 +190,7 @@ extension SynchronousReplication.View {
         var view = View.make(listed: ["beta"], names: "ANY 1 (beta,gamma)")
         view.sync.quorum = 1
         #expect(step(view) == .setNames(.all(["beta"])))
-        view.status.names = "beta"
+        view.status.standbyNames = "beta"
         view.status.streams = [.of("beta", "sync")]
         #expect(step(view) == publish(["beta"], .quorum))
         #expect(step(.make(names: "ANY 1 (beta)")) == .setNames(.all(["beta"])))
@@ -212,7 +212,7 @@ extension SynchronousReplication.View {
     }
 
     @Test func `a standby cluster has no synchronous standbys`() {
-        var view = View.make { $0.standbyCluster = RemoteSource(["host": "elsewhere"]) }
+        var view = View.make { $0.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
         view.sync = .none
         #expect(step(view) == .useConfigured)
     }

@@ -34,7 +34,7 @@ import Testing
     // failover
 
     @Test func `requests are written as Patroni writes them`() {
-        let request = FailoverRequest(leader: "a", candidate: "b", scheduledAt: ScheduledTime(.noon, offset: -5400))
+        let request = FailoverRequest(leader: "a", candidate: "b", scheduledAt: ScheduledTime(.noon, utcOffsetSeconds: -5400))
         #expect(request.json.text() == #"{"leader":"a","member":"b","scheduled_at":"2026-11-21T10:30:00-01:30"}"#)
         #expect(FailoverRequest(stored: request.json.text(), version: nil) == request)
         #expect(FailoverRequest(leader: nil, candidate: "b").json.text() == #"{"member":"b"}"#)

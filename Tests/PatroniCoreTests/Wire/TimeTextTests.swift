@@ -10,7 +10,7 @@ import Testing
     /// As Python writes it: without a zone when there was none.
     private static func read(_ text: String) -> String? {
         ParsedDateTime(text, today: today).map { found in
-            let text = WallTime(found.parts).iso8601(offset: found.parts.offset)
+            let text = WallTime(found.parts).iso8601(offset: found.parts.utcOffsetSeconds)
             return found.hasZone ? text : String(text.dropLast(6))
         }
     }

@@ -64,7 +64,7 @@ import Testing
     }
 
     /// A whole cluster, whose members don't hear each other meanwhile.
-    @Test(arguments: [nil, InjectedBug.hearsOneServer])
+    @Test(arguments: [nil, InjectedBug.trustsSingleDCSServer])
     func `the simulator notices a leader that believes one server`(spoil: InjectedBug?) async {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
@@ -88,7 +88,7 @@ import Testing
 
     /// Else the tests above would show nothing.
     @Test func `who believes that server keeps a key that there isn't`() {
-        let bench = Bench(led: true, spoil: .hearsOneServer)
+        let bench = Bench(led: true, spoil: .trustsSingleDCSServer)
         #expect(bench.renewForTwoMinutes()?.isHeld == true)
         #expect(bench.world.dcs.cluster.leader == nil)
     }

@@ -52,7 +52,7 @@ final class RealCluster: Sendable {
         case .promoteTo(let name, let timeline):
             let (member, own) = (try member(name), Timeline(1))
             let skipped = ((own.rawValue + 1)..<timeline.rawValue).map { Timeline($0) }
-            let wal = member.server.files.wal
+            let wal = member.server.files.walDirectory
             try SkippedTimelines.write(skipped, leaving: own, in: wal)
             // As root, tests write what PostgreSQL's user must read.
             let owner = try #require(try FileOwnership.of(wal))
@@ -134,18 +134,18 @@ final class RealCluster: Sendable {
         switch await member.rewind.checkDivergence(position, against: ServerAddress(leader.endpoint), by: soon()) {
         case .notDiverged: return "none"
         case .diverged: return "diverged"
-        case .forked: return "forked"
+        case .conflictingTimeline: return "forked"
         case .unknown, .dependsOnCheckpointEnd: return "unknown"
         }
     }
 
-    private func position(of member: TestMember) async throws -> LocalPosition? {
+    private func position(of member: TestMember) async throws -> LocalWALEnd? {
         let inspection = ServerInspector(member.server.settings, .heartbeat)
-        if let running = try? await inspection.queryRunningServer(by: soon(2)) { return LocalPosition(running) }
+        if let running = try? await inspection.queryRunningServer(by: soon(2)) { return LocalWALEnd(running) }
         let control = try await member.control.read(by: soon())
-        if let position = LocalPosition(control) { return position }
+        if let position = LocalWALEnd(control) { return position }
         #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-        return LocalPosition(try await member.control.read(by: soon()))
+        return LocalWALEnd(try await member.control.read(by: soon()))
     }
 
     // MARK: looking
@@ -158,9 +158,9 @@ final class RealCluster: Sendable {
 
     private func seen(_ member: TestMember) async throws -> SeenServer {
         var server = SeenServer()
-        guard FileReading.exists(member.server.files.data.appending("PG_VERSION")) else { return server }
+        guard FileReading.exists(member.server.files.dataDirectory.appending("PG_VERSION")) else { return server }
         let postmaster = await Postmaster.attach(
-            dataDirectory: member.server.files.data.string, programs: member.programs, by: soon())
+            dataDirectory: member.server.files.dataDirectory.string, programs: member.programs, by: soon())
         let inspection = ServerInspector(member.server.settings, .heartbeat)
         let status = await inspection.status(of: postmaster, by: soon(2))
         server.state = status.word

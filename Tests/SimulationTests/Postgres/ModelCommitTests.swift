@@ -24,15 +24,15 @@ import Testing
     }
 
     @Test func `with the standby gone commits wait, writers stop, and other names set them free`() throws {
-        var rig = try ModelRig.cluster { $0.window = 20_000 }
+        var rig = try ModelRig.cluster { $0.maximumUnconfirmedBytes = 20_000 }
         try rig.setNames("b", on: rig.a)
         rig.fleet.kill(rig.b, at: rig.now)
-        let before = rig.fleet[rig.a].end
+        let before = rig.fleet[rig.a].walEnd
         let commit = try rig.commit(on: rig.a)
         rig.pass(.seconds(60))
         #expect(!rig.fleet.isAcknowledged(commit))
         #expect(!rig.fleet.canCommit(on: rig.a) && rig.fleet.acceptsWrites(on: rig.a))
-        #expect(before.lag(behind: rig.fleet[rig.a].end).bytes <= 20_000)
+        #expect(before.lag(behind: rig.fleet[rig.a].walEnd).bytes <= 20_000)
         try rig.setNames("c", on: rig.a)
         #expect(rig.fleet.isAcknowledged(commit) && rig.fleet.canCommit(on: rig.a))
         #expect(rig.fleet.contains(commit, on: rig.c) && !rig.fleet.contains(commit, on: rig.b))
@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test func `packets lost on the way back stall commits while the standby receives`() throws {
-        var rig = try ModelRig.cluster { $0.window = 20_000 }
+        var rig = try ModelRig.cluster { $0.maximumUnconfirmedBytes = 20_000 }
         try rig.setNames("b", on: rig.a)
         rig.fleet.setLink(from: rig.b, to: rig.a, isOpen: false, latency: .zero, at: rig.now)
         let commit = try rig.commit(on: rig.a)
@@ -114,7 +114,7 @@ import Testing
         #expect(rig.fleet.lostCommits(on: rig.c).count == 1)
         rig.fleet.kill(rig.a, at: rig.now)
         try rig.promote(rig.c)
-        #expect(rig.fleet.promotions.last?.lost.count == 1)
+        #expect(rig.fleet.promotions.last?.lostCommits.count == 1)
     }
 
     @Test func `nothing is acknowledged while the disk stands still`() throws {

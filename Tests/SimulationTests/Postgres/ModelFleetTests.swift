@@ -12,7 +12,7 @@ import Testing
         var rig = try ModelRig.cluster()
         rig.fleet.setLink(from: rig.a, to: rig.b, isOpen: true, latency: .milliseconds(500), at: rig.now)
         rig.pass(.seconds(10))
-        let (a, b, c) = (rig.fleet[rig.a].end, rig.fleet[rig.b].end, rig.fleet[rig.c].end)
+        let (a, b, c) = (rig.fleet[rig.a].walEnd, rig.fleet[rig.b].walEnd, rig.fleet[rig.c].walEnd)
         #expect(b.lag(behind: a).bytes >= 2000 && b.lag(behind: a).bytes <= 2100)
         #expect(c.lag(behind: a).bytes < 10)
         #expect(rig.fleet.status(of: rig.b).running?.standby?.replicationState == "streaming")
@@ -24,17 +24,17 @@ import Testing
         whole.pass(.seconds(60))
         for _ in 0..<600 { pieces.pass(.milliseconds(100)) }
         for id in [whole.a, whole.b, whole.c] {
-            #expect(whole.fleet[id].end.lag(behind: pieces.fleet[id].end).bytes < 700)
-            #expect(pieces.fleet[id].end.lag(behind: whole.fleet[id].end).bytes < 700)
+            #expect(whole.fleet[id].walEnd.lag(behind: pieces.fleet[id].walEnd).bytes < 700)
+            #expect(pieces.fleet[id].walEnd.lag(behind: whole.fleet[id].walEnd).bytes < 700)
         }
     }
 
     @Test func `a cut link stops the stream and its end resumes it`() throws {
         var rig = try ModelRig.cluster()
         rig.cut(rig.a, rig.b)
-        let before = rig.fleet[rig.b].end
+        let before = rig.fleet[rig.b].walEnd
         rig.pass(.seconds(30))
-        #expect(rig.fleet[rig.b].end == before)
+        #expect(rig.fleet[rig.b].walEnd == before)
         // Neither end knows yet.
         #expect(rig.words(of: rig.a).count == 2)
         #expect(rig.fleet.status(of: rig.b).running?.standby?.replicationState == "streaming")
@@ -43,7 +43,7 @@ import Testing
         #expect(rig.fleet.status(of: rig.b).running?.standby?.replicationState == nil)
         rig.cut(rig.a, rig.b, isOpen: true)
         rig.pass(.seconds(6))
-        #expect(rig.fleet[rig.b].end > before)
+        #expect(rig.fleet[rig.b].walEnd > before)
         #expect(rig.words(of: rig.a).count == 2)
     }
 
@@ -71,7 +71,7 @@ import Testing
         rig.pass(.seconds(2))
         #expect(rig.fleet.status(of: rig.c).running?.timeline == Timeline(2))
         #expect(rig.fleet.history(of: Timeline(2), on: rig.c)?.rows.count == 1)
-        #expect(rig.fleet.promotions.map(\.missed) == [nil])
+        #expect(rig.fleet.promotions.map(\.missedPromotion) == [nil])
     }
 
     @Test func `an old primary with more than the new one diverges, does not stream, and is rewound`() throws {
@@ -107,7 +107,7 @@ import Testing
         rig.pass(.seconds(1))
         #expect(rig.fleet.status(of: rig.a) == .stopped)
         let checkpoint = try #require(rig.fleet.shutdownCheckpoint(of: rig.a))
-        #expect(rig.fleet[rig.b].end > checkpoint.location)
+        #expect(rig.fleet[rig.b].walEnd > checkpoint.location)
         try rig.promote(rig.b)
         let found = rig.divergence(of: rig.a, from: rig.b)
         #expect(found == Divergence.none)
@@ -144,7 +144,7 @@ import Testing
         rig.fleet.follow(rig.b, on: rig.c, at: rig.now)
         rig.pass(.seconds(3))
         #expect(rig.words(of: rig.b) == ["c": "async"])
-        #expect(rig.fleet[rig.c].end.lag(behind: rig.fleet[rig.a].end).bytes < 100)
+        #expect(rig.fleet[rig.c].walEnd.lag(behind: rig.fleet[rig.a].walEnd).bytes < 100)
         rig.fleet.kill(rig.a, at: rig.now)
         try rig.promote(rig.b)
         rig.pass(.seconds(1))
@@ -155,9 +155,9 @@ import Testing
     @Test func `a server that stands still answers nothing and obeys later`() throws {
         var rig = try ModelRig.cluster()
         rig.fleet.setFrozen(true, rig.a, at: rig.now)
-        let end = rig.fleet[rig.a].end
+        let end = rig.fleet[rig.a].walEnd
         rig.pass(.seconds(5))
-        #expect(rig.fleet[rig.a].end == end)
+        #expect(rig.fleet[rig.a].walEnd == end)
         guard case .unresponsive = rig.fleet.status(of: rig.a) else { throw ModelFailure("it answered") }
         rig.fleet.stop(rig.a, .fast, takes: .seconds(1), at: rig.now)
         rig.pass(.seconds(5))
@@ -189,7 +189,7 @@ import Testing
         try rig.promote(rig.c)
         let promotions = rig.fleet.promotions
         #expect(promotions.map(\.timeline) == [Timeline(2), Timeline(2)])
-        #expect(promotions[1].missed == promotions[0].writer)
+        #expect(promotions[1].missedPromotion == promotions[0].promotionID)
         // PostgreSQL sees nothing wrong with it.
         try rig.start(rig.a, as: .standby(of: rig.b))
         rig.pass(.seconds(6))

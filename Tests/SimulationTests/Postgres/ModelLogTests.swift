@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct ModelLogTests {
     private func log(_ end: UInt64) -> ModelWAL {
-        var log = ModelWAL(writer: ModelWriter(1), start: LSN(100))
+        var log = ModelWAL(promotionID: ModelPromotionID(1), start: LSN(100))
         log.extend(to: LSN(end))
         return log
     }
@@ -19,19 +19,19 @@ import Testing
 
     @Test func `what was written after a fork is in one branch only`() {
         var promoted = log(200)
-        promoted.begin(ModelWriter(2), Timeline(2))
+        promoted.begin(ModelPromotionID(2), Timeline(2))
         promoted.extend(to: LSN(300))
         #expect(log(200).isPrefix(of: promoted))
         #expect(!log(201).isPrefix(of: promoted))
-        #expect(promoted.contains(ModelWriter(1), upTo: LSN(200)))
-        #expect(!promoted.contains(ModelWriter(1), upTo: LSN(201)))
+        #expect(promoted.contains(ModelPromotionID(1), upTo: LSN(200)))
+        #expect(!promoted.contains(ModelPromotionID(1), upTo: LSN(201)))
         #expect(promoted.history.rows.map(\.switchpoint) == [LSN(200)])
     }
 
     @Test func `two promotions to the same timeline look alike to PostgreSQL and are not`() {
         var (one, two) = (log(200), log(200))
-        one.begin(ModelWriter(2), Timeline(2))
-        two.begin(ModelWriter(3), Timeline(2))
+        one.begin(ModelPromotionID(2), Timeline(2))
+        two.begin(ModelPromotionID(3), Timeline(2))
         one.extend(to: LSN(250))
         two.extend(to: LSN(300))
         #expect(one.appearsToBePrefix(of: two))
@@ -40,7 +40,7 @@ import Testing
 
     @Test func `a standby that takes over a new timeline has all of it up to its position`() {
         var upstream = log(200)
-        upstream.begin(ModelWriter(2), Timeline(2))
+        upstream.begin(ModelPromotionID(2), Timeline(2))
         upstream.extend(to: LSN(300))
         var standby = log(150)
         standby.adopt(upstream, upTo: LSN(180))

@@ -92,7 +92,7 @@ struct EtcdRestore: Sendable {
     func waitForQuorum() async -> Bool {
         let url = layout.clientURL(node.address)
         let status = try? await retrying(within: .seconds(15)) { () throws(NodeError) in
-            try await EtcdAdmin(host, seeds: [url]).call(url, "kv/range", ["key": "AA=="], within: .seconds(3))
+            try await EtcdAdmin(host, seedURLs: [url]).call(url, "kv/range", ["key": "AA=="], within: .seconds(3))
         }
         return status != nil
     }

@@ -100,7 +100,7 @@ struct SnapshotFile: Sendable {
     /// Reads the cluster's keys. They are matched by suffix, because a witness has no record of the cluster's
     /// namespace.
     private func contents(scope: String, at url: String) async throws(NodeError) -> Contents {
-        let admin = try EtcdAdmin(host, seeds: [url])
+        let admin = try EtcdAdmin(host, seedURLs: [url])
         let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]
         let rows = try await admin.call(url, "kv/range", everything)["kvs"]?.array ?? []
         func value(_ name: String) async throws(NodeError) -> String? {
