@@ -12,7 +12,7 @@ import Testing
 
     /// The protocol requirements that have a default implementation, each with the real work that the default does.
     private static let allowedDefaults = [
-        "ConfigurationStore.renewLeader": "an overload that renews without a status",
+        "DCSClient.renewLeader": "an overload that renews without a status",
         "KeyServer.glance": "derives the answer from a full read",
     ]
 

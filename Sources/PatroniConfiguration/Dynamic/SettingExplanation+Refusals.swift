@@ -68,7 +68,7 @@ extension SettingExplanation {
         }
 
         /// Evaluates any other parameter. `written` is its value in the agent's postgresql.conf. If other files also
-        /// set it (`hasOthers`), they might replace that entry, so a missing entry is not reported.
+        /// set it (`hasHadOtherMembers`), they might replace that entry, so a missing entry is not reported.
         init(_ value: JSON?, written: String?, hasOthers: Bool) {
             self = .applied
             guard let value, value.isScalar else { return }

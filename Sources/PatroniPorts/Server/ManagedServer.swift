@@ -4,7 +4,7 @@
 ///
 /// A method with a deadline returns by that deadline. A long-running method returns promptly when its task is cancelled.
 ///
-/// An implementation checks ``Permission/current`` immediately before it starts, stops or promotes the server, or removes its
+/// An implementation checks ``JobToken/current`` immediately before it starts, stops or promotes the server, or removes its
 /// data. If the permission ends while a primary is opening, the implementation stops that primary. `ServerContract` in the tests
 /// verifies this for every implementation.
 package struct ManagedServer: Sendable {

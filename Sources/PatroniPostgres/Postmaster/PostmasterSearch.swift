@@ -48,7 +48,7 @@ package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
     /// No process has the PID, or only a zombie does.
     case noProcess
-    /// An unrelated process has reused the PID. `isElsewhere` is true if it has a different working directory, which
+    /// An unrelated process has reused the PID. `listensDifferently` is true if it has a different working directory, which
     /// proves that it is not a server of this data directory.
     case unrelated(isElsewhere: Bool)
     case inconclusive(String)

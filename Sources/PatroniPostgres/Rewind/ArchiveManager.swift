@@ -15,7 +15,7 @@ final class ArchiveManager {
     private let time: any TimeSource
     private let log: Logger
 
-    /// The run of ``HistoryArchiving`` for the current primary and timeline.
+    /// The run of ``TimelineHistoryArchiver`` for the current primary and timeline.
     private var historyRun: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
 
     init(_ base: BaseComponents) {

@@ -100,7 +100,7 @@ struct ServerLauncher {
 
     /// Returns a failure that explains why the postmaster exited.
     ///
-    /// - Parameter previousLogList: The result of ``PostmasterFailure/logList(in:)`` before the start.
+    /// - Parameter previousLogList: The result of ``PostmasterFailure/logListStamp(in:)`` before the start.
     func diagnoseFailedStart(
         _ launch: PostmasterLaunch, _ server: LocalServer, status: Int32?, previousLogList: FileStamp?
     ) async -> JobFailure {

@@ -6,7 +6,7 @@ import PatroniSupport
 
 extension HistoryPlan {
     /// Uses a separate random source, so that histories without a second site are unaffected. No seed in
-    /// OnceFailed.swift that predates this method has a second site.
+    /// RegressionSeeds.swift that predates this method has a second site.
     mutating func drawSites(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5A17_0BE4_71C3_D039)
         guard isRequired || source.chance(8) else { return }

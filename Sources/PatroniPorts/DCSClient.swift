@@ -7,7 +7,7 @@ import PatroniSupport
 /// session.
 ///
 /// Every call returns by its deadline, regardless of the servers. A missing response is reported as `unknown` or as a
-/// ``StoreFailure``, and never as a rejection. Waiting does not block a thread.
+/// ``DCSError``, and never as a rejection. Waiting does not block a thread.
 package protocol DCSClient: Sendable {
     /// The name of the backend's section in the configuration, such as `etcd3` or `embedded`.
     var dcsType: String { get }

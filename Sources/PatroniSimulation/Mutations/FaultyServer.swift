@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Wraps the capabilities of a simulated server that a ``Spoil`` can affect, and injects that one mistake.
+/// Wraps the capabilities of a simulated server that a ``InjectedBug`` can affect, and injects that one mistake.
 struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {
     let inner: SimulatedServer
     let bug: InjectedBug

@@ -121,7 +121,7 @@ struct WhatIfSimulation {
 
     // MARK: Virtual time
 
-    /// Runs until `isDone` is true and returns the elapsed time. Returns nil if that does not happen within `limit`.
+    /// Runs until `isSuccess` is true and returns the elapsed time. Returns nil if that does not happen within `limit`.
     mutating func run(for limit: Duration, until isDone: (WhatIfSimulation) -> Bool) -> Duration? {
         let began = now
         var steps = 0

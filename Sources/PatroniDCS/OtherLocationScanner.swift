@@ -11,7 +11,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Reads the locations that ``ClusterHome`` compares. It never writes.
+/// Reads the locations that ``ClusterLocation`` compares. It never writes.
 package struct OtherLocationScanner: Sendable {
     /// The timeout for each location.
     private static let timeout: Duration = .seconds(5)

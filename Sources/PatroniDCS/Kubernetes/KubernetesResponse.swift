@@ -24,7 +24,7 @@ struct KubernetesResponse: Sendable {
     var errorStatus: KubernetesErrorStatus? { KubernetesErrorStatus(rawValue: status) }
     var isSuccess: Bool { (200...205).contains(status) }
 
-    /// The error, converted to a `StoreFailure`.
+    /// The error, converted to a `DCSError`.
     var failure: DCSError {
         switch errorStatus {
         case .forbidden: DCSError(.denied, "kubernetes: Permission denied: \(reason)")

@@ -1,4 +1,4 @@
-// Implements `ConfigurationStore` on any key backend, with Patroni's paths and JSON formats. Redundant writes are
+// Implements `DCSClient` on any key backend, with Patroni's paths and JSON formats. Redundant writes are
 // skipped.
 
 import PatroniClusterModel

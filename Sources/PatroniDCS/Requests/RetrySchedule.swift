@@ -1,5 +1,5 @@
 // The retry state machine for one DCS request, which is repeated until a server responds or the deadline passes. It
-// performs no I/O: `StoreGateway` executes its steps.
+// performs no I/O: `DCSGateway` executes its steps.
 
 import PatroniClusterModel
 import PatroniDCSCore

@@ -25,7 +25,7 @@ package enum DCSFactory {
     /// The user agent that appears in the servers' logs (DCS-057).
     static let userAgent = "Patroni/\(PatroniVersion.text) Swift"
 
-    /// Creates a client without contacting any server. If `isControl` is true (patronictl), the client has no session
+    /// Creates a client without contacting any server. If `isControlClient` is true (patronictl), the client has no session
     /// and no watch, and always reads the latest state from the servers (DCS-056).
     package static func make(
         configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
