@@ -96,7 +96,8 @@ extension APIHandler {
     func deleteSwitchover(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         for attempt in 0..<Self.writeAttempts {
             guard let planned = try await readCluster().failover, planned.scheduledAt != nil else {
-                // An earlier attempt might have deleted it even though its response was lost.
+                // If this is a retry, report success: an earlier attempt might have deleted the scheduled switchover
+                // even though the DCS response was lost.
                 return attempt == 0
                     ? .text(404, "no switchover is scheduled") : .text(200, "scheduled switchover deleted")
             }
@@ -107,7 +108,7 @@ extension APIHandler {
         return .errorPage(409)
     }
 
-    /// The body must contain `"failover": true`, so that a stray request does not start a drill.
+    /// Starts a failover drill. The body must contain `"failover": true`, so that a stray request does not start one.
     func drill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard try body(of: request)["failover"] == true else { throw .errorPage(400) }
         return await backend.simulateFailure().map { .text(503, $0) } ?? .text(202, "failover drill has begun")

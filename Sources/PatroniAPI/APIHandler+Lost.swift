@@ -7,7 +7,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension APIHandler {
-    /// `?changes` and `?stream=ID` return row values, so they require authentication even if the rest of the API is open.
+    /// Handles `GET /lost`. The parameters `?changes` and `?stream=ID` return row values, so they require
+    /// authentication even if the rest of the API is open.
     func lostPage(_ request: ServerRequest) async -> ServerResponse {
         let (id, wantsChanges) = (request.queryValue("stream"), request.queryFlags.contains("changes"))
         if id != nil || wantsChanges, !authenticatesClients {

@@ -36,7 +36,8 @@ extension APIHandler {
         .page(200, "application/json", rendered.body(.status, at: time.now))
     }
 
-    /// The metrics of a primary include whether writes are blocked, which has to be checked first.
+    /// Handles `GET /metrics`. On a primary, it first checks whether writes are blocked, because that is one of the
+    /// metrics.
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary

@@ -53,7 +53,8 @@ final class APIHandler: RequestHandler {
         }
     }
 
-    /// A request that names another member or cluster as its recipient has no effect.
+    /// Handles a request asynchronously. If the request's identity header names another member or cluster as the
+    /// recipient, the request is rejected with status 421.
     func respond(_ request: ServerRequest) async -> ServerResponse {
         guard let recipient = request.header(PeerIdentity.recipientHeader) else { return await route(request) }
         if let mismatch = PeerIdentity(headerValue: recipient).mismatch(with: status.current.identity) {
@@ -95,12 +96,13 @@ final class APIHandler: RequestHandler {
             request, members: (picture.cluster?.members ?? []) + picture.otherGroupMembers, countsMembers: requiredAccess == .operators)
     }
 
-    /// Returns this member's status, querying PostgreSQL if necessary. Leadership depends on the lease and not on
-    /// PostgreSQL, so leader checks wait only half a second for a hanging server. That is enough for a new connection
-    /// on a busy host, and shorter than the timeout of health probes.
+    /// Returns this member's status, querying PostgreSQL if necessary. A leader health check waits only half a second
+    /// for PostgreSQL, because leadership depends on the leader lock and not on PostgreSQL. Half a second is enough for
+    /// a new connection on a busy host, and shorter than the timeout of health probes.
     func renderedStatus(for request: ServerRequest) async -> RenderedStatus {
         let timeout: Duration = HealthCheck.isLeaderCheck(request.path) ? .milliseconds(500) : .milliseconds(2500)
-        // Members compare LSNs before a promotion, so the response must include all WAL acknowledged so far.
+        // Never give another member a cached status. Members compare LSNs before a promotion, so the response must
+        // include all WAL acknowledged so far.
         let since = request.isFromMember ? time.now : time.now - LiveStatusCache.lifetime
         return await liveStatus.status(since: since, timeout: timeout)
     }

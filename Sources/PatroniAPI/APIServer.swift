@@ -14,7 +14,7 @@ package final class APIServer: StatusService {
     private let version: String
     private let log: Logger
 
-    /// The server listens only after ``apply(_:)``.
+    /// Creates the server. It does not listen until ``apply(_:)`` is called.
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource = SystemTime()

@@ -9,7 +9,8 @@ struct Route: Sendable {
         case anybody
         /// Clients that pass the configured access checks, if there are any.
         case operators
-        /// Like `operators`, for requests from the leader, except that `allowlist_include_members` does not apply.
+        /// For requests that the leader sends to other members. The checks are the same as for `operators`, except that
+        /// `allowlist_include_members` does not apply.
         case leader
     }
 
@@ -59,15 +60,16 @@ struct Route: Sendable {
         // This route exists only for tests on Windows, which has no signals (API-178).
         Route("POST", "sigterm", .operators, .asynchronous(APIHandler.sigterm)),
         Route("POST", "failsafe", .leader, .asynchronous(APIHandler.failsafe)),
-        // Only the leader of a Citus coordinator acts on these (API-182). `/mpp` requires no authentication, as in
-        // Patroni (API-024).
+        // The Citus routes. Only the leader of the coordinator group acts on these requests (API-182). `/mpp` requires
+        // no authentication, as in Patroni (API-024).
         Route("POST", "citus", .operators, .asynchronous(APIHandler.citus)),
         Route("POST", "mpp", .anybody, .asynchronous(APIHandler.citus)),
 
         // The following routes do not exist in Patroni.
         Route("GET", "why", .anybody, .asynchronous(APIHandler.why)),
         Route("GET", "dashboard", .anybody, .asynchronous(APIHandler.showDashboard)),
-        // PostgreSQL is probed at most every few seconds, regardless of the number of clients.
+        // Reports whether PostgreSQL accepts writes. PostgreSQL is probed at most every few seconds, regardless of the
+        // number of clients.
         Route("GET", "writes", .anybody, isHealthCheck: true, .asynchronous(APIHandler.probeWrites)),
         // This route is protected because the local configuration can contain confidential settings.
         Route("GET", "setting", .operators, .asynchronous(APIHandler.explainSetting)),

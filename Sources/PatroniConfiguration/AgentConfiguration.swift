@@ -18,7 +18,8 @@ package struct AgentConfiguration: Sendable, Equatable {
     /// If nil, this member never bootstraps a cluster (CFG-122).
     package var bootstrap: BootstrapSettings?
     package var dcs: DCSSettings
-    /// The DCS sections that are configured but not in use. They might have held the cluster's keys earlier.
+    /// The DCS sections that are configured but not in use. The cluster might have stored its keys in one of these DCSs
+    /// before the configuration changed.
     package var unusedDCSSettings: [DCSSettings] = []
     package var log = LogSettings()
     package var flightRecord: FlightRecordSettings
@@ -43,7 +44,8 @@ package struct AgentConfiguration: Sendable, Equatable {
     }
 }
 
-/// `fencer.mode`: whether a separate process terminates PostgreSQL when the lease expires and the agent cannot do so.
+/// `fencer.mode`: whether to run the fencer, a separate process that terminates PostgreSQL if the leader lock expires
+/// while the agent is unable to stop PostgreSQL.
 package enum FencerMode: String, Sendable, Equatable {
     case automatic, off
     /// Without the fencer this member is not promoted.
@@ -53,8 +55,8 @@ package enum FencerMode: String, Sendable, Equatable {
 /// `flight_record`: the log of this member's state changes, as JSON lines.
 package struct FlightRecordSettings: Sendable, Equatable {
     package var isEnabled = true
-    /// By default the file is next to the log file, or otherwise next to the data directory, so that reinitializing
-    /// does not delete it.
+    /// The path of the flight record. By default the file is in the log directory. If there is no log directory, the
+    /// file is next to the data directory, so that reinitializing the member does not delete it.
     package var path: FilePath
     /// The size limit in bytes. One rotated file is kept in addition.
     package var size = 10_000_000
@@ -166,7 +168,8 @@ package struct ClientTLSSettings: Sendable, Equatable {
     package init() {}
 }
 
-/// `ctl` (CFG-082 to CFG-085), falling back to `restapi` where Patroni does.
+/// The `ctl` section: the credentials and TLS settings for calling the members' REST APIs (CFG-082 to CFG-085). As in
+/// Patroni, some missing values are taken from the `restapi` section.
 package struct ControlSettings: Sendable, Equatable {
     package var credentials: Credentials?
     package var tls = ClientTLSSettings()
@@ -197,11 +200,11 @@ package struct PostgresSettings: Sendable, Equatable {
     package var replication = PostgresUser()
     /// The user for pg_rewind, or nil to use the superuser.
     package var rewind: PostgresUser?
-    /// The PostgreSQL parameters. Local values override dynamic ones, and protected parameters are removed or validated
-    /// (CFG-016 to CFG-023).
+    /// The PostgreSQL parameters, except those in `controlledParameters`. A value in the local configuration overrides
+    /// the value in the dynamic configuration (CFG-016 to CFG-023).
     package var parameters: JSONObject = [:]
-    /// The validated parameters that only Patroni sets (CFG-234 to CFG-248), except listen_addresses, port and
-    /// cluster_name.
+    /// The validated PostgreSQL parameters that the agent controls and takes only from the dynamic configuration, such
+    /// as max_connections (CFG-234 to CFG-248). listen_addresses, port and cluster_name are not included.
     package var controlledParameters: JSONObject = [:]
     /// The lines of pg_hba.conf, or nil to leave the file unchanged.
     package var hba: [String]?
@@ -215,8 +218,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
     package var replicaMethods: [String] = ["basebackup"]
-    /// All other subsections by name: replica creation methods with their `command` and options, and the `basebackup`
-    /// options.
+    /// The subsections of `postgresql` that define replica creation methods, by name. Each holds a method's `command`
+    /// and options. The `basebackup` subsection holds the options for pg_basebackup.
     package var methods: [String: JSON] = [:]
     package var prePromote: String?
     package var beforeStop: String?
@@ -236,11 +239,12 @@ package struct PostgresSettings: Sendable, Equatable {
     }
 }
 
-/// `postgresql.lost_wal`: the retention of diverged WAL that the rest of the cluster does not have.
+/// `postgresql.lost_wal`: where and how long to keep diverged WAL, which is WAL that this member has and the rest of
+/// the cluster does not.
 package struct LostWALSettings: Sendable, Equatable {
     /// If nil, the WAL is kept next to the data directory.
     package var directory: FilePath?
-    /// The total size limit in bytes. If 0, only the decoded summary is kept.
+    /// The total size limit for the saved WAL, in bytes. If 0, no WAL files are kept, only a summary of their contents.
     package var size = 1 << 30
     package var days = 30
 
@@ -249,7 +253,7 @@ package struct LostWALSettings: Sendable, Equatable {
 
 /// Credentials for PostgreSQL (CFG-028).
 package struct PostgresUser: Sendable, Equatable {
-    /// If empty, the operating system user is used (superuser only).
+    /// The role name. For the superuser it can be empty, in which case the name of the operating system user is used.
     package var username = ""
     package var password: String?
     /// Connection options such as sslmode and sslcert, under their libpq names.
@@ -317,7 +321,8 @@ package struct Etcd3Settings: Sendable, Equatable {
     package var credentials: Credentials?
     /// The DNS domain for discovering more servers, which are tried before `endpoints`.
     package var discovery: ServiceDomain?
-    /// If true, the list is never replaced by etcd's own member list (`use_proxies`, `proxy`).
+    /// If true, the client uses only the configured `endpoints` and never replaces them with etcd's member list. Set by
+    /// `use_proxies` or `proxy`.
     package var usesOnlyConfiguredEndpoints = false
 
     package init(endpoints: [Endpoint]) { self.endpoints = endpoints }
@@ -326,7 +331,8 @@ package struct Etcd3Settings: Sendable, Equatable {
 /// The domain whose SRV records list the servers.
 package struct ServiceDomain: Sendable, Equatable {
     package var name: String
-    /// Distinguishes clusters of one domain: `_etcd-client-SUFFIX._tcp`.
+    /// Distinguishes etcd clusters that share a DNS domain. It is the SUFFIX in the SRV record name
+    /// `_etcd-client-SUFFIX._tcp`.
     package var suffix: String?
 
 }

@@ -5,16 +5,17 @@ import SystemPackage
 
 /// The settings of the Kubernetes DCS.
 package struct KubernetesSettings: Sendable, Equatable {
-    /// A port of the leader's endpoint.
+    /// A PostgreSQL port to publish in the leader's Kubernetes endpoint (`kubernetes.ports`).
     package struct Port: Sendable, Equatable {
         package var name: String?
         package var port = 5432
         package var protocolName: String?
     }
 
-    /// The object that holds the leader key.
+    /// The type of Kubernetes object that stores the leader lock. `auto` means a ConfigMap or an Endpoints object.
     package enum LeaderObject: String, Sendable, Equatable { case auto, lease }
-    /// The older lock that members also hold during a migration to a Lease.
+    /// The type of Kubernetes object that stored the leader lock before a migration to a Lease (`migrate_lock_from`).
+    /// During the migration, the leader holds the lock in both objects.
     package enum LegacyLockObject: String, Sendable, Equatable { case configmaps, endpoints }
 
     /// The labels, in the order in which they are written to objects.

@@ -1,7 +1,7 @@
 // The `notifications` section, which specifies where cluster events are sent.
 
-/// These settings are local, because the URL might contain a secret and every client can read the dynamic
-/// configuration.
+/// The destinations for notifications about cluster events. They can be set only in the local configuration, because
+/// the URL might contain a secret and every client can read the dynamic configuration.
 package struct NotificationSettings: Sendable, Equatable {
     /// The URL that receives a `POST` with a JSON body.
     package var url: String?

@@ -1,4 +1,5 @@
-// The `watchdog` section: the device that resets the host if a primary outlives its lease (CFG-189 to CFG-192).
+// The `watchdog` section. The watchdog device resets the host if PostgreSQL is still running as a primary when the
+// leader lock is about to expire (CFG-189 to CFG-192).
 
 import SystemPackage
 
@@ -19,10 +20,10 @@ package struct WatchdogSettings: Sendable, Equatable {
 
     package var mode = Mode.automatic
     package var device: FilePath = "/dev/watchdog"
-    /// The margin in seconds. If nil, the device timeout is half of `ttl`.
+    /// How many seconds the device timeout is shorter than `ttl`. If nil, the device timeout is half of `ttl`.
     package var safetyMargin: Int? = 5
     package var driver = Driver.linux
-    /// The configured mode, if it is not a valid one.
+    /// The text of `watchdog.mode` if it is not a valid mode, for use in the warning.
     private var unknownMode: String?
 
     package init() {}

@@ -48,7 +48,8 @@ package struct ExhibitorSettings: Sendable, Equatable {
 }
 
 extension ZooKeeperSettings {
-    /// `section` is `zookeeper` or `exhibitor`. The latter accepts the same settings in addition to its own.
+    /// Reads the section named `section`, which is `zookeeper` or `exhibitor`. The `exhibitor` section accepts the
+    /// ZooKeeper connection settings in addition to the Exhibitor settings.
     init(_ reader: SettingsReader, _ section: String) throws(ConfigurationError) {
         if section == "exhibitor" {
             let hosts = reader.list("exhibitor.hosts") ?? []

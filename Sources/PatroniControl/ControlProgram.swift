@@ -9,8 +9,8 @@ import SystemPackage
 
 /// The `patronictl` binary.
 package enum ControlProgram {
-    /// Whether the binary was invoked as `patronictl`, optionally with a version suffix. Packages install it as a link
-    /// to `patroni`, because both share most of their code.
+    /// Whether the binary was invoked as `patronictl`, optionally with a version suffix. Packages install `patronictl`
+    /// as a link to `patroni`, because the two programs share most of their code.
     package static func isInvoked(as path: String?) -> Bool {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }

@@ -58,7 +58,8 @@ struct GroupOption: ParsableArguments {
     @Option(name: .customLong("group"), help: "Citus group")
     var number: Int?
 
-    /// Patroni's exact message, including its typo (CTL-033, CTL-049).
+    /// The error message for a missing `--group` option. It matches Patroni's text exactly, including the typo
+    /// (CTL-033, CTL-049).
     static let missingGroupMessage = "For Citus clusters the --group must me specified"
 }
 

@@ -10,8 +10,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension Etcd3Settings {
-    /// Returns the settings with implicit rules applied. Without a CA, servers are not verified (DCS-084). patronictl
-    /// reads once and exits, so it does not need the full server list.
+    /// Returns the settings with two implicit rules applied. Without a CA file, etcd servers are not verified
+    /// (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
     fileprivate func effective(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControl { settings.usesOnlyConfiguredEndpoints = true }

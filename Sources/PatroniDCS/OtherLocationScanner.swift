@@ -11,7 +11,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Reads the locations that ``ClusterLocation`` compares. It never writes.
+/// Reads the other DCS paths and DCS types where this cluster's keys might exist, for comparison by
+/// ``ClusterLocation``. It never writes.
 package struct OtherLocationScanner: Sendable {
     /// The timeout for each location.
     private static let timeout: Duration = .seconds(5)
@@ -62,7 +63,8 @@ package struct OtherLocationScanner: Sendable {
             other.dcs = .kubernetes(settings)
             places.append(AlternateLocation(kind ?? .otherKubernetesObjects, Self.name(other), await read(other)))
         }
-        // This member cannot have been the leader under a path that its credentials do not allow it to read.
+        // Ignore locations to which access is denied. This member cannot have been the leader under a path that its
+        // credentials do not allow it to read.
         return places.filter { if case .unreachable(let failure) = $0.searchResult { failure.kind != .denied } else { true } }
     }
 

@@ -8,8 +8,8 @@ extension Duration {
         min(longest, first * (1 << min(max(0, failures - 1), 16)))
     }
 
-    /// Returns a delay with a higher cap for requests that are not urgent, so that leaders reconnect first after an
-    /// outage.
+    /// Returns the backoff delay, capped at 1 s for urgent requests and 4 s for others, so that leaders reconnect first
+    /// after an outage.
     package static func backoff(after failures: Int, isUrgent: Bool) -> Duration {
         backoff(after: failures, upTo: .seconds(isUrgent ? 1 : 4))
     }

@@ -22,7 +22,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         var found: [CertificateProblem] = []
         for (setting, file, isBundle) in files(local) where !found.contains(where: { $0.file == file }) {
             guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
-            // A CA bundle can contain expired certificates that are no longer needed.
+            // For a CA bundle, check only the certificate that expires last, because a bundle can contain expired
+            // certificates that are no longer needed.
             let life =
                 isBundle ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
             guard let life, let reason = life.problem(at: now) else { continue }

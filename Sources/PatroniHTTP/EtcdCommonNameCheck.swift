@@ -4,11 +4,12 @@ import NIOSSL
 import PatroniConfiguration
 import SystemPackage
 
-/// If etcd verifies client certificates and has authentication enabled, it rejects every v3 HTTP request with such a
-/// certificate, even if the request has valid credentials.
+/// Detects an etcd client certificate that has a common name. If etcd verifies client certificates and has
+/// authentication enabled, it rejects every v3 HTTP request that uses a certificate with a common name, even if the
+/// request has valid credentials.
 package enum EtcdCommonNameCheck {
-    /// Returns a warning for startup and `patroni preflight` if such a certificate is configured together with
-    /// credentials. This call blocks.
+    /// Returns a warning for startup and `patroni preflight` if the etcd3 settings contain both credentials and a
+    /// client certificate with a common name. This call blocks.
     package static func warning(_ dcs: DCSSettings) -> String? {
         guard case .etcd3(let settings) = dcs, settings.credentials != nil,
             let file = settings.tls.identity?.certificateFile,

@@ -5,7 +5,8 @@ import Glibc
 import PatroniPlatform
 import SystemPackage
 
-/// The configuration can refer to any file, so only files that are known to belong to the old server are excluded.
+/// Copies files from the old data directory to the new one during a major upgrade. Because the configuration can refer
+/// to any file, everything is copied except the files that are known to belong to the old server.
 struct AuxiliaryFileCopier: Sendable {
     let oldDirectory: FilePath
     let newDirectory: FilePath
@@ -27,7 +28,8 @@ struct AuxiliaryFileCopier: Sendable {
         "patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.promoting", "patroni.seal",
     ]
 
-    /// Files that initdb generates. Its versions must never take effect, even if the old directory has no such file.
+    /// Files that initdb generates in the new data directory. They are removed, because initdb's versions must never
+    /// take effect, even if the old directory has no such file.
     private static let initdbFiles = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
 
     /// The size above which files, such as core dumps, are hard-linked instead of copied.

@@ -1,4 +1,5 @@
-// Builds the new cluster next to a data directory. Both the rehearsal and the real upgrade use this code.
+// Builds the cluster of the new major version next to the data directory. Both the real upgrade and its rehearsal on a
+// schema-only copy use this code.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -30,10 +31,12 @@ struct UpgradeContext: Sendable {
     }
 }
 
-/// An empty cluster of the new version that has started once with the member's configuration.
+/// A pg_upgrade run that has been prepared. Its target is an empty cluster of the new version that has started once
+/// with the member's configuration.
 struct Conversion: Sendable {
     let context: UpgradeContext
-    /// The member's real layout, or that of a rehearsal.
+    /// The directories that the conversion uses: either the member's real directories or those of a rehearsal on a
+    /// schema-only copy.
     let layout: UpgradeLayout
     let server: IsolatedServer
     let capabilities: VersionCapabilities
@@ -121,8 +124,8 @@ struct Conversion: Sendable {
         } catch { throw JobFailure(error.description) }
     }
 
-    /// Saves pg_upgrade's output and SQL scripts. `delete_old_cluster.sh` is discarded, because after the swap it would
-    /// delete the new cluster. This call blocks.
+    /// Saves pg_upgrade's output and SQL scripts. `delete_old_cluster.sh` is discarded, because it would delete the new
+    /// cluster once that has replaced the old data directory. This call blocks.
     private func saveReport(_ output: String) throws(FileError) {
         let (workspace, report) = (layout.workspace.path, layout.reportDirectory)
         try FileTree.remove(report)

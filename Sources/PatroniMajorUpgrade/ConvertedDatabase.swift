@@ -8,8 +8,9 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// A marker that is written to the workspace after pg_upgrade or the base backup has succeeded. From then on, only the
-/// DCS determines which of the two clusters is valid.
+/// The contents of a marker file that shows that the new cluster is complete. The file is written to the upgrade
+/// workspace after pg_upgrade or the base backup has succeeded. From then on, only the DCS determines whether the old
+/// or the new cluster is valid.
 struct ConvertedDatabase: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     var oldVersion: Int
@@ -19,7 +20,7 @@ struct ConvertedDatabase: Sendable, Hashable {
     var retiredPath: FilePath?
     /// The target of the `pg_wal` symbolic link.
     var walDirectory: FilePath?
-    /// What to delete of the old data, or nil to keep it until the operator deletes it.
+    /// Which part of the old cluster's data is deleted, or nil to keep all of it until the operator deletes it.
     var disposal: RetiredData.Disposal?
 
     static func marker(_ layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
@@ -49,8 +50,9 @@ struct ConvertedDatabase: Sendable, Hashable {
         try DurableFile.syncDirectory(layout.dataDirectory.removingLastComponent())
     }
 
-    /// Makes the new cluster the data directory and returns the new path of the old one. It can be repeated after an
-    /// interruption at any point. `current` is the directory of the binaries in use. This call blocks.
+    /// Makes the new cluster the data directory and returns the path to which the old data directory was moved. This
+    /// method can be repeated after an interruption at any point. `current` is the directory of the binaries in use.
+    /// This call blocks.
     func swapIntoPlace(in layout: UpgradeLayout, binaries current: FilePath) throws(FileError) -> FilePath {
         var old = retiredPath ?? layout.sibling("-old-\(oldVersion)")
         let staged = layout.stagedDirectory
@@ -73,8 +75,8 @@ struct ConvertedDatabase: Sendable, Hashable {
 }
 
 extension UpgradeLayout {
-    /// Terminates the upgrade's processes, makes the old cluster startable again and removes the new one. This is
-    /// idempotent.
+    /// Terminates the upgrade's processes, makes the old cluster startable again and removes the new cluster. This
+    /// method is idempotent.
     func rollBack(time: any TimeSource) async throws(JobFailure) {
         // Cleanup must complete even if the job was cancelled. It runs as a child job, because waits return immediately
         // in a cancelled task.
@@ -94,8 +96,8 @@ extension UpgradeLayout {
             try DurableFile.remove(marker)
             try StagedTablespaces(self).removeLeftovers()
         }
-        // Without a version, the removal could not distinguish the new cluster's tablespace files from the old
-        // cluster's.
+        // Remove the new cluster's tablespace files only if its PG_VERSION exists. Without the version, those files
+        // cannot be distinguished from the old cluster's.
         if await offPool({ DataDirectoryVersion.read(staged) }) != nil {
             do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(staged) } catch {
                 throw JobFailure("could not remove \"\(staged)\": \(error)")

@@ -6,9 +6,9 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// Moves the old WAL into the old data directory and reuses the WAL directory. That directory is often a mount point,
-/// so it cannot be renamed. It also must not keep a subdirectory of old files, because pg_basebackup requires it to be
-/// empty.
+/// Moves the old WAL into the old data directory, so that the new cluster can reuse the external WAL directory. The WAL
+/// directory cannot simply be renamed, because it is often a mount point. The old WAL cannot stay in a subdirectory
+/// either, because pg_basebackup requires an empty WAL directory.
 struct ExternalWALDirectory: Sendable {
     private let layout: UpgradeLayout
     private var savedWALDirectory: FilePath { layout.workspace.path.appending("old-wal") }
@@ -25,7 +25,8 @@ struct ExternalWALDirectory: Sendable {
                 let low = UInt64(name.suffix(8), radix: 16)
             else { return true }
             let (segment, first) = (high * (0x1_0000_0000 / segmentSize) + low, checkpoint.rawValue / segmentSize)
-            // pg_upgrade has restarted the old server, and that shutdown can switch to another segment.
+            // Also keep the two segments after the checkpoint. pg_upgrade has started and stopped the old server again,
+            // and that shutdown can switch to another segment.
             return (first...first + 2).contains(segment)
                 || FileReading.exists(directory.appending("archive_status").appending(name + ".ready"))
         }

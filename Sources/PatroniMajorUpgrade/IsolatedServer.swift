@@ -1,4 +1,5 @@
-// A server that an upgrade runs with the member's real configuration but without external side effects.
+// A temporary PostgreSQL server that runs during a major upgrade. It uses the member's real configuration but has no
+// external side effects, such as archiving or replication.
 
 import PatroniPlatform
 import PatroniPorts
@@ -28,8 +29,8 @@ struct IsolatedServer: Sendable {
     /// The name of the configuration file, relative to the workspace.
     var configurationName: String { "postgresql-\(version).conf" }
 
-    /// Returns the server options for pg_ctl and pg_upgrade, which pass them to a shell. PostgreSQL still validates the
-    /// values that they override.
+    /// Returns the server options as one string for pg_ctl and pg_upgrade, which pass it to a shell. The options
+    /// override values in the configuration files, but PostgreSQL still validates those values.
     func options(_ access: Access) -> String {
         var settings =
             commandLineSettings + [

@@ -51,8 +51,9 @@ struct MemberConfiguration: Sendable {
         return try await runFileOperation { () throws(FileError) in try files.disable(unknown, below: directory) }
     }
 
-    /// Writes the `postgresql.conf` that the agent would write for `directory` into the workspace. Also returns the agent's
-    /// warnings about parameters that it omits or corrects.
+    /// Returns an isolated server for the data directory `directory`, and writes its `postgresql.conf` into the
+    /// workspace. The file has the contents that the agent would write. Also returns warnings about parameters that
+    /// were omitted or corrected.
     func isolatedServer(
         on directory: FilePath, binaries: PostgresBinaries, version: Int, in workspace: UpgradeWorkspace,
         by deadline: Moment

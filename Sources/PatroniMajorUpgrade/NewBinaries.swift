@@ -23,8 +23,8 @@ extension PostgresBinaries {
         binDirectory.appending(program.rawValue).string
     }
 
-    /// Returns the usual directories for the binaries of `version`, given that these binaries are of version `old`.
-    /// Packages include the version in their paths.
+    /// Returns the directories in which the binaries of the major version `version` are usually installed. Packages
+    /// include the version in their paths, so one candidate is the current directory with the version `old` replaced.
     func candidateDirectories(of version: Int, insteadOf old: Int) -> [FilePath] {
         let parts = binDirectory.components.map(\.string)
         let renamed = parts.map { part -> String in
@@ -85,7 +85,8 @@ extension PostgresBinaries {
             if result.isSuccess || result.termination == .exited(1) && name != "port" { return result.isSuccess }
             throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.errorSummary)")
         }
-        // The list omits hidden settings and the former names of renamed ones.
+        // A name that `postgres --describe-config` does not list is tested individually, because that list omits hidden
+        // settings and the former names of renamed settings.
         let listed = await ConfiguredValues.supportedSettings(self, by: deadline)
         var unknown: Set<String> = []
         for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {

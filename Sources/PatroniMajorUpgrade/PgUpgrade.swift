@@ -49,7 +49,8 @@ struct PgUpgrade: Sendable {
         return text.isEmpty ? "\(result.termination)" : String(text.prefix(1500))
     }
 
-    /// Returns the paragraphs that follow a step whose result is "notice" or "warning". They are only displayed.
+    /// Returns the paragraphs of pg_upgrade's output that follow a step whose result is "notice" or "warning". The
+    /// agent shows them to the operator and does not act on them.
     static func advice(in output: String) -> [String] {
         var sections: [[String]] = []
         var isInside = false
@@ -73,8 +74,9 @@ struct PgUpgrade: Sendable {
             .map { Redaction.redactText($0.trimmed) }
     }
 
-    /// Extracts details from the logs and lists that pg_upgrade refers to, because they are deleted with the new
-    /// cluster. Before version 15, it writes them to its working directory. This call blocks.
+    /// Extracts error details from the log files and object lists that pg_upgrade's output refers to. They must be read
+    /// now, because they are deleted with the new cluster. Before version 15, pg_upgrade writes these files to its
+    /// working directory. This call blocks.
     private func errorDetails() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
             ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }

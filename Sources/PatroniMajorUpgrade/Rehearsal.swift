@@ -16,8 +16,9 @@ struct Rehearsal: Sendable {
     private var layout: UpgradeLayout { context.configuration.layout.rehearsal }
     private var facts: UpgradeFacts { context.facts }
 
-    /// Runs the rehearsal, adds its findings to `report` and cleans up. A replica only starts the new version with its
-    /// own configuration, because its schema will come from the primary.
+    /// Runs the rehearsal, adds its findings to `report` and cleans up. On a replica, the rehearsal only starts the new
+    /// version with the replica's configuration. It skips pg_upgrade, because the replica's schema will come from the
+    /// primary.
     func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
         try await Self.remove(layout, time: context.time)
         do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
@@ -96,7 +97,8 @@ struct Rehearsal: Sendable {
         (source["dbname"], source["options"]) = (database, nil)
         var environment = PgUpgrade.environment(version: facts.version)
         environment["PGPASSWORD"] = connectionString["password"]
-        // As the bootstrap superuser, pg_dumpall omits the one role that initdb has created.
+        // Run as the bootstrap superuser, so that pg_dumpall does not dump a `CREATE ROLE` for that role, which initdb
+        // has already created.
         var arguments = [
             "--binary-upgrade", "--quote-all-identifiers", "--no-tablespaces", "--no-sync", "--no-password",
             "--lock-wait-timeout=30000", "--role=\(facts.initdbSettings.superuser)", "--file=schema.dump",
@@ -134,7 +136,8 @@ struct Rehearsal: Sendable {
 
     /// Removes everything that a rehearsal in `layout` has created, even if its agent was killed.
     static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
-        // The marker is removed first, so that the rollback also accepts a partially completed swap.
+        // Remove the marker file of the completed conversion first. With the marker present, the rollback would refuse
+        // a directory swap that was only partially completed.
         try await runFileOperation { () throws(FileError) in
             try DurableFile.remove(ConvertedDatabase.marker(layout))
         }

@@ -40,8 +40,8 @@ struct ReplicaUpgrade: Sendable {
         return nil
     }
 
-    /// Deletes the old tables. The control file and the configuration are kept, so the member still reports the old
-    /// cluster until the swap.
+    /// Deletes the table files of the old cluster. The control file and the configuration are kept, so the member still
+    /// reports the old cluster until the new one replaces the data directory.
     func discardOldTables() async throws(JobFailure) {
         try await runFileOperation { () throws(FileError) in
             try FileTree.removeContents(layout.dataDirectory.appending("base"))
@@ -90,8 +90,9 @@ struct ReplicaUpgrade: Sendable {
             return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.mappedLocation(of: $0, configured)) })
         }
         var replaced = ["--waldir=", "--tablespace-mapping="]
-        // Without a synchronous standby, any receiver can confirm commits, which an unfinished base backup must not do.
-        // pg_basebackup confirms WAL only if it uses a slot.
+        // In strict synchronous mode, run pg_basebackup without a slot, because it confirms WAL only if it uses a slot.
+        // While the leader has no synchronous standby, any WAL receiver can confirm commits, and an unfinished base
+        // backup must not do so.
         if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }

@@ -6,14 +6,15 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// A record that is stored next to the data directory, so that a pending deletion survives a restart of the agent. Data
-/// without a record is never deleted.
+/// A record that the old data directory is to be deleted. It is stored next to the data directory, so that a pending
+/// deletion survives a restart of the agent. Old data without such a record is never deleted.
 struct RetiredData: Sendable, Hashable {
     enum Disposal: String, Sendable, Hashable {
         /// Deletes a replica's entire copy of the old cluster.
         case everything
-        /// Deletes only the old tablespace directories, which would make a later base backup fail. This applies to the
-        /// primary, whose old cluster shares its files with the new one.
+        /// Deletes only the old cluster's tablespace directories, because they would make a later base backup fail.
+        /// This case applies to the primary, whose old cluster shares its table files with the new cluster through hard
+        /// links.
         case tablespaces
     }
 
@@ -42,7 +43,8 @@ struct RetiredData: Sendable, Hashable {
         let (old, current) = await offPool {
             (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.dataDirectory))
         }
-        // The version is checked, because an operator might have put different data at that path.
+        // Delete the data only if it has an older version than the current cluster, because an operator might have put
+        // different data at that path.
         if let old, let current, old < current {
             switch disposal {
             case .tablespaces:

@@ -4,8 +4,8 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// A best-effort parser, because only the server can validate these files. A misparsed line is left unchanged, and the
-/// server rejects it.
+/// A best-effort parser for PostgreSQL configuration files. It does not validate them, because only PostgreSQL can. If
+/// the parser misreads a line, the line is left unchanged, and PostgreSQL rejects it if it is invalid.
 struct SettingsFiles: Sendable {
     struct Setting: Sendable, Hashable {
         /// The name in lower case.

@@ -5,8 +5,9 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// pg_basebackup requires empty directories, so it writes to a staging subdirectory of each. The files of two major
-/// versions have different names and can share the directory afterwards.
+/// Gives pg_basebackup an empty staging subdirectory in each tablespace directory, because it refuses non-empty
+/// directories. The files are moved up afterwards. They do not conflict with the old cluster's files, because the names
+/// include the major version.
 struct StagedTablespaces: Sendable {
     private let layout: UpgradeLayout
     private static let stagingName = "patroni-upgrade"
@@ -15,7 +16,8 @@ struct StagedTablespaces: Sendable {
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
 
-    /// Records the directories and returns pg_basebackup's options.
+    /// Records the local tablespace directories for a later cleanup, and returns the `--tablespace-mapping` options
+    /// that direct pg_basebackup to the staging subdirectories.
     func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
         try AtomicFile.write(listFile, tablespaces.map(\.local).joined(separator: "\0"))
         func escaped(_ path: String) -> String {
@@ -26,8 +28,8 @@ struct StagedTablespaces: Sendable {
         }
     }
 
-    /// Moves the staged files into place. The link is changed first, so that a rollback finds the files after an
-    /// interruption at any point.
+    /// Moves the files from each staging subdirectory into its tablespace directory. The link in `pg_tblspc` is changed
+    /// first, so that a rollback finds the files after an interruption at any point.
     func finish() throws(FileError) {
         for folder in try ExternalDirectory.all(of: layout.stagedDirectory) {
             let staging = folder.path
@@ -36,7 +38,8 @@ struct StagedTablespaces: Sendable {
             try DurableFile.remove(link)
             if symlink(directory.string, link.string) != 0 { throw FileError("create the link", link, .last) }
             try DurableFile.syncDirectory(link.removingLastComponent())
-            // The source's directory can also hold the files of its old cluster.
+            // Move only the files of the new version. The base backup can also contain files of the source server's old
+            // cluster.
             let version = DataDirectoryVersion.read(layout.stagedDirectory)
             for name in try FileReading.names(in: staging) where folder.isClusterFile(name, version: version) {
                 try DurableFile.move(staging.appending(name), to: directory.appending(name))

@@ -38,9 +38,9 @@ struct UpgradeFacts: Sendable {
     /// The `application_name` of every client that streams physical WAL from this server.
     var physicalReceiverNames: [String]
     var extensions: [Extension] = []
-    /// The library version of each collation provider. See ``VersionCapabilities/collations``.
+    /// The library version of each collation provider. See ``VersionCapabilities/collationVersions``.
     var collationVersions: [String: String] = [:]
-    /// The databases that use each collation provider, by default or in an object.
+    /// For each collation provider, the databases that use it as their default or in an object such as an index.
     var collationUsers: [String: [String]] = [:]
 
     /// Lists the collation providers in use. It reads `datlocprovider` through JSON, because that column exists only in
@@ -56,7 +56,7 @@ struct UpgradeFacts: Sendable {
 
     var segmentBytes: UInt64 { UInt64(initdbSettings.segmentSizeMB) << 20 }
 
-    /// Conditions that make pg_upgrade fail but that a rehearsal on a schema copy cannot detect.
+    /// The conditions that would make pg_upgrade fail but that a trial upgrade of a schema-only copy cannot detect.
     var blockers: [String] {
         guard isPrimary else { return [] }
         return [

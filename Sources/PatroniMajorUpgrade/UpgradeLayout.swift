@@ -7,15 +7,16 @@ import PatroniPorts
 import PatroniPostgres
 import SystemPackage
 
-/// Every directory is a sibling of the data directory. They are therefore on the same file system, and a relative path
-/// that leaves the data directory has the same target from each of them.
+/// The directories of a major upgrade. Each is a sibling of the data directory, so all are on the same file system, and
+/// a relative path such as `../certs` has the same target from each of them.
 struct UpgradeLayout: Sendable, Hashable {
     /// `data_dir` as configured.
     let configuredDataDirectory: FilePath
     /// The resolved path of `configuredDataDirectory`. A symbolic link stays in place while its target is swapped.
     let dataDirectory: FilePath
 
-    /// Resolves symbolic links even if the target is missing, as it is between the two renames. This call blocks.
+    /// Resolves symbolic links even if the target is missing, as it is after the old data directory has been moved away
+    /// and before the new one is in place. This call blocks.
     init(dataDirectory: FilePath) {
         configuredDataDirectory = dataDirectory
         var path = configuredDataDirectory
@@ -146,8 +147,9 @@ extension UpgradeLayout {
         return found
     }
 
-    /// Tests the rename of the live data directory without performing it. The kernel checks permissions, mount points
-    /// and attributes before it fails on the non-empty target.
+    /// Tests whether the data directory could be renamed, without renaming it. The test attempts a rename onto a
+    /// non-empty directory, which always fails. The kernel checks permissions, mount points and attributes first, so
+    /// the error shows whether a real rename would succeed.
     private func probeRename() throws(FileError) {
         let target = sibling(".upgrade-probe")
         try FileTree.create(target.appending("occupied"))

@@ -8,7 +8,8 @@ import PatroniSupport
 import SystemPackage
 
 extension UpgradeContext {
-    /// The space required for the new catalogs and their WAL. Tables share their files with the old cluster.
+    /// The free space in bytes that the new catalogs and their WAL need. Tables need no space, because their files are
+    /// hard-linked from the old cluster.
     private static let requiredSpace: UInt64 = 1 << 30
 
     func checkPreconditions(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {

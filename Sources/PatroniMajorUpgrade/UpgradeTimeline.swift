@@ -7,8 +7,9 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// pg_upgrade alone would restart at timeline 1. A replica would then find the old cluster's history files in the archive and
-/// try to follow them, and later promotions would overwrite them.
+/// The timeline on which the upgraded cluster starts. By default, pg_upgrade would restart at timeline 1. A replica
+/// would then find the old cluster's history files in the archive and try to follow them, and later promotions would
+/// overwrite those files.
 struct UpgradeTimeline: Sendable {
     let number: Timeline
 
@@ -45,8 +46,9 @@ struct UpgradeTimeline: Sendable {
         }
     }
 
-    /// The arguments for pg_resetwal on the empty cluster. pg_upgrade runs pg_resetwal again, which never lowers a
-    /// timeline. Running it after pg_upgrade instead would remove the WAL of migrated logical slots.
+    /// The pg_resetwal arguments that set the timeline of the empty cluster before pg_upgrade runs. pg_upgrade runs
+    /// pg_resetwal again but never lowers the timeline. Setting the timeline after pg_upgrade would remove the WAL of
+    /// migrated logical slots.
     var resetArguments: [String] { ["-l", number.rawValue.walFileNameComponent + 0.walFileNameComponent + 1.walFileNameComponent] }
 
     /// Writes the new history file. The old timeline ends at the first segment boundary after its shutdown checkpoint.
@@ -79,7 +81,8 @@ struct UpgradeTimeline: Sendable {
         let ends = own.map { ($0.timeline, $0.switchpoint) } + [(timeline, LSN(.max))]
         for (index, (ours, theirs)) in zip(ends, upgraded).enumerated() {
             if ours.0 != theirs.timeline { return shared }
-            // Only the upgraded primary wrote to its last timeline.
+            // The member is on the timeline that was upgraded. It cannot have diverged, because only the upgraded
+            // primary wrote to that timeline.
             if ours.1 == LSN(.max), index == upgraded.count - 1 { return nil }
             shared = (theirs.timeline, min(ours.1, theirs.switchpoint))
             if ours.1 != theirs.switchpoint { return shared }

@@ -10,12 +10,13 @@ import SystemPackage
 struct UpgradeWorkspace: Sendable, Hashable {
     let path: FilePath
 
-    /// An environment variable that all of the upgrade's processes inherit, so that a later agent can identify them.
+    /// An environment variable that all of the upgrade's processes inherit, so that the agent can identify them even
+    /// after it has restarted.
     static let markerVariable = "PG_UPGRADE_WORKSPACE"
     /// pg_upgrade's default port. It is used only in the name of a socket file.
     static let port = 50432
-    /// The name of the authentication file in the workspace. Only the workspace's owner can access the sockets that it
-    /// applies to.
+    /// The name of the pg_hba.conf file in the workspace. The file trusts all local connections, which is safe because
+    /// only the workspace's owner can access the sockets.
     static let hbaFileName = "local.hba"
     private static let temporaryPrefix = "/tmp/patroni-upgrade-"
 
@@ -28,7 +29,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
     func create() throws(FileError) {
         try FileTree.create(path)
         try AtomicFile.write(path.appending(Self.hbaFileName), "local all all trust\n")
-        // A socket path is limited to 107 bytes, and libpq treats a comma as a separator.
+        // Use a socket directory in /tmp if the workspace path is too long or contains a comma. A socket path is
+        // limited to 107 bytes, and libpq treats a comma as a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
         var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)
         let isLinked = template.withUnsafeMutableBufferPointer { buffer in
@@ -76,8 +78,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     // MARK: processes
 
-    /// Kills the tools and shuts down the servers that this or an earlier agent started in the workspace. `directories`
-    /// are the data directories in which those servers might be running.
+    /// Kills the tools and shuts down the PostgreSQL servers that were started in the workspace, including those from
+    /// before an agent restart. `directories` are the data directories in which those servers might be running.
     func terminateProcesses(on directories: [FilePath], time: any TimeSource) async throws(JobFailure) {
         // A tool might start its server just before it is killed, so the search is repeated. A fast shutdown is tried
         // first, because a server might be running on the production data.
@@ -92,8 +94,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
         }
     }
 
-    /// Returns the workspace's processes, except for the children of a postmaster, which it terminates itself. This
-    /// call blocks.
+    /// Returns the processes that were started in the workspace. The children of a postmaster are omitted, because the
+    /// postmaster terminates them. This call blocks.
     private func processes(on directories: [FilePath]) -> [(process: ProcessHandle, isServer: Bool)] {
         let name = PostgresProgram.postgres.rawValue
         // The PID file identifies a server whose environment is not readable.
@@ -114,7 +116,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     }
 
     private func wasStartedHere(_ process: ProcessEntry) -> Bool {
-        // Earlier releases did not set the marker variable.
+        // Recognize pg_upgrade by its working directory, because earlier releases did not set `PG_UPGRADE_WORKSPACE`.
         if process.name == UpgradeProgram.upgrade.rawValue,
             ProcessTable.workingDirectory(of: process.pid) == path
         {

@@ -8,8 +8,9 @@ import PatroniPorts
 import PatroniSupport
 
 extension MemberClient {
-    /// Queries all members in `circle` concurrently. An unresponsive member is retried until the deadline, and any
-    /// response is final for this round (HA-213, HA-214). The replies are sorted by name.
+    /// Asks all members concurrently to let this primary keep running while the DCS is unreachable. `circle` maps
+    /// member names to their REST API URLs. An unresponsive member is retried until the deadline, and any response is
+    /// final for this round (HA-213, HA-214). The replies are sorted by name.
     package func requestFailsafeConsent(
         _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
@@ -44,8 +45,8 @@ extension MemberClient {
 }
 
 extension FailsafeReply.Response {
-    /// Only `Accepted` counts as consent (HA-213). The `lsn` header is the member's LSN, and `ttl` is how long its
-    /// promise is valid (API-180).
+    /// Parses a member's response to a failsafe request. Only `Accepted` counts as consent (HA-213). The `lsn` header
+    /// is the member's LSN, and the `ttl` header is how long its consent is valid (API-180).
     init(_ response: HTTPClientResponse) {
         guard response.status == 200, response.text == "Accepted" else {
             let text = response.text.prefix(100).split(separator: "\n").first ?? ""

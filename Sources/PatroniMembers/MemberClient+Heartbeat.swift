@@ -17,7 +17,8 @@ extension MemberClient {
         guard response.status == 200 else {
             return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
         }
-        // A version that publishes its instance also confirms the recipient, so this response comes from another
+        // Reject a response that lacks the identity header if the member has published an instance ID. Every agent
+        // version that publishes an instance ID also sends that header, so the response must come from a different
         // server.
         if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
             return .failed("the server at this address has not confirmed its identity")

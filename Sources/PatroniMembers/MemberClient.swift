@@ -14,18 +14,21 @@ package final class MemberClient: PeerClient {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
     private let logger: Logger?
-    /// The current identity of the member that sends the requests. Without one, recipients are not checked.
+    /// Returns the current identity of the member that sends the requests. If it returns nil, the identity of the
+    /// recipients is not checked.
     private let sender: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
-    /// Throws if a certificate is unusable. Requests between members are always `insecure` (API-205).
+    /// Creates the client, and throws if a certificate is unusable. For requests between members, the agent always
+    /// passes settings with `insecure` set (API-205).
     package init(
         _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
         sender: @escaping @Sendable () -> PeerIdentity? = { nil }
     ) throws(HTTPFailure) {
         self.sender = sender
         credentials = Mutex(control.credentials)
-        // A firewall can drop an idle connection without a reset. Only busy connections (heartbeats) are worth that risk.
+        // Reuse a connection only within two seconds, because a firewall can silently drop idle connections. Reuse is
+        // worth that risk only for frequent requests such as heartbeats.
         transport = try HTTPTransport(
             tls: control.transportSecurity, time: time, logger: logger, idleLimit: .seconds(2))
         self.logger = logger
@@ -72,7 +75,8 @@ package final class MemberClient: PeerClient {
         }
     }
 
-    /// Patroni and older versions do not check the recipient of a request, so the identity in the response is checked.
+    /// Fetches a member's status and checks that the response comes from the expected member. The check is needed
+    /// because Patroni and older agent versions do not verify the recipient of a request.
     private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
         -> HTTPClientResponse
     {
@@ -85,8 +89,8 @@ package final class MemberClient: PeerClient {
         response.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
-    /// Returns why the response cannot be attributed to `member`, or nil if it can. Only a response from Patroni or an
-    /// older version requires another request.
+    /// Returns why the response cannot be attributed to `member`, or nil if it can. If the response has no identity
+    /// header, as with Patroni or an older agent version, the member's status is fetched to check its identity.
     func identityMismatch(in response: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
         guard sender() != nil, response.header(PeerIdentity.recipientHeader) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
@@ -154,8 +158,8 @@ package final class MemberClient: PeerClient {
 
     private func request(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
-        // The allowance covers one lost DNS packet, which costs the resolver 5 s. Heartbeats and failsafe requests keep
-        // their deadlines.
+        // Allow GET requests six extra seconds for DNS, because one lost DNS packet delays the resolver by five
+        // seconds. Heartbeats and failsafe requests keep their deadlines.
         if method == .get { request.maximumDNSDelay = .seconds(6) }
         // This user agent makes a member return a fresh status instead of a cached one, because LSNs are compared
         // before a promotion.
@@ -168,8 +172,8 @@ package final class MemberClient: PeerClient {
 }
 
 extension ControlSettings {
-    /// The effective TLS settings. `insecure` accepts any server certificate, or only any host name if a client
-    /// certificate is configured.
+    /// The effective TLS settings. With `insecure`, any server certificate is accepted. If a client certificate is
+    /// configured, however, `insecure` disables only the host name check.
     fileprivate var transportSecurity: ClientTLSSettings {
         var tls = tls
         if isInsecure {

@@ -9,8 +9,9 @@ package enum AtomicFile {
     package enum Policy: Sendable, Hashable {
         /// Flushes the file and its directory. The temporary name is unique, so concurrent writers are safe.
         case durable
-        /// Flushes like `durable`, but uses a fixed temporary name, so that a repeated command removes the temporary file of a
-        /// command that was killed. If `group` is not nil, the file is assigned to that group before it has any contents.
+        /// Flushes to disk like `durable`, but uses a fixed name for the temporary file. If a command is killed,
+        /// running it again therefore removes the leftover temporary file. If `group` is not nil, the file is assigned
+        /// to that group before any contents are written.
         case restartable(group: UInt32?)
         /// Flushes nothing. This policy suits files that are written often and have no meaning after the host has crashed.
         case unsynced
@@ -34,7 +35,8 @@ package enum AtomicFile {
             if case .restartable(let group?) = policy, fchown(fd, geteuid(), group) != 0 {
                 throw FileError("hand over", temporary, .last)
             }
-            // An unsynced file must also be writable on a file system that has no modes.
+            // Ignore a failure to set the mode of an unsynced file, because these files must also work on file systems
+            // without permissions.
             if fchmod(fd, mode) != 0, policy != .unsynced { throw FileError("set the mode of", temporary, .last) }
             try DurableFile.append(bytes[...], to: fd, temporary)
             if policy != .unsynced, fsync(fd) != 0 { throw FileError("flush", temporary, .last) }
@@ -71,10 +73,12 @@ package enum AtomicFile {
         return (temporary, fd)
     }
 
-    /// Writes contents of unchanged length in place, because ext4 writes to the disk when a rename replaces a file.
+    /// Overwrites the file in place if the new contents have the same length, and returns whether it did. This avoids
+    /// the disk write that ext4 performs when a rename replaces a file.
     ///
-    /// Linux interrupts a killed writer only between pages, so the contents must fit into one page. A file with a second hard
-    /// link is not overwritten, so that a linked copy of the directory keeps its own contents.
+    /// The contents must fit into one memory page, because Linux interrupts the write of a killed process only between
+    /// pages. A file with a second hard link is not overwritten, so that a hard-linked copy of the directory keeps its
+    /// own contents.
     private static func overwrite(_ path: FilePath, with bytes: [UInt8], mode: UInt32) -> Bool {
         let fd = open(path.string, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
         guard fd >= 0 else { return false }

@@ -44,8 +44,8 @@ final class BlockingThreadPool: Sendable {
                 state.count -= 1
                 return state.count
             }
-            // An existing thread runs the work when it becomes free. With no threads the work would hang silently, so
-            // this crashes with a message.
+            // No thread could be started. If other threads exist, one of them runs the work when it becomes free. If
+            // there are none, crash with a message, because the work would otherwise hang silently.
             precondition(others > 0, "cannot start a thread: \(Errno(code).description)")
         }
     }
@@ -71,8 +71,8 @@ final class BlockingThreadPool: Sendable {
         }
     }
 
-    /// Removes an idle thread from the pool. Returns false if the thread has just been given work or is the last one,
-    /// in which case this waits for its next call.
+    /// Removes an idle thread from the pool and returns true. If the thread has just been given work or is the last
+    /// thread, this method instead waits until the thread has work and returns false.
     private func retire(_ semaphore: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
             guard state.count > 1, let index = state.idle.firstIndex(where: { $0 === semaphore }) else { return false }

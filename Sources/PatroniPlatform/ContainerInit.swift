@@ -5,11 +5,12 @@ import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// Runs as PID 1 and starts the same executable again as a child, which is the agent. They are separate processes
-/// because a process that reaps every child would take the exit statuses of the agent's own subprocesses.
+/// Runs as PID 1 and starts the same executable again as a child process, which becomes the agent. Init and the agent
+/// must be separate processes, because init reaps every child and would consume the exit statuses of the agent's
+/// subprocesses.
 package struct ContainerInit: Sendable {
-    /// An agent that is killed sooner than this is not restarted, because the container runtime handles restart backoff
-    /// better.
+    /// The minimum time that the agent must have run to be restarted after it is killed. For earlier failures the
+    /// restart is left to the container runtime, which handles backoff better.
     static let minimumUptime = Duration.seconds(10)
     /// How long PostgreSQL may take to stop after the agent has exited and left it running, as in maintenance mode.
     static let shutdownTimeout = Duration.seconds(60)
@@ -63,7 +64,7 @@ package struct ContainerInit: Sendable {
         for await signal in signals {
             if signal != .childExited {
                 guard let agent = state.agent else { continue }
-                // The PID cannot be reused until the agent has been reaped.
+                // Signalling by PID is safe, because the PID cannot be reused until the agent has been reaped.
                 kill(agent.pid, signal.number)
                 if signal.terminatesAgent { state = .stopping(agent) }
                 continue

@@ -10,8 +10,8 @@ package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String { "could not start \(executable): \(cause)" }
 }
 
-/// Starts subprocesses in their own session. They inherit only the descriptors that are passed, with stdout and stderr
-/// as defaults.
+/// Starts subprocesses in their own session. A subprocess inherits only the descriptors that the caller passes. By
+/// default, these are this process's stdout and stderr.
 package enum DetachedProcess {
     /// Starts the executable at the given path as a child of this process. The returned handle reaps it.
     package static func start(

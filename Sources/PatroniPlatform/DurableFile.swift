@@ -3,7 +3,8 @@
 import Glibc
 import SystemPackage
 
-/// The operations, other than ``AtomicFile``, on files that must survive a power failure.
+/// Remove, rename and flush operations for files that must survive a power failure. To replace a file's contents, use
+/// ``AtomicFile``.
 package enum DurableFile {
     /// Removes a file or symbolic link. A missing file is not an error.
     package static func remove(_ path: FilePath) throws(FileError) {

@@ -1,11 +1,13 @@
-// A small process that kills PostgreSQL when the lease expires, even if the agent cannot.
+// The fencer is a small process that kills PostgreSQL when the leader lock expires, even if the agent is unable to do
+// so.
 
 import CFencer
 import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// The fencer of one data directory. If the agent is killed, the fencer keeps running until the deadline has passed.
+/// A handle to the fencer, the process that kills the PostgreSQL server of one data directory when a deadline passes.
+/// If the agent is killed, the fencer keeps running until the deadline has passed.
 ///
 /// The implementation is in CFencer. The agent only writes a deadline to shared memory, so these methods never wait.
 package final class Fencer: Sendable {
@@ -22,14 +24,15 @@ package final class Fencer: Sendable {
     /// Starts a fencer. `directory` is the working directory of PostgreSQL's processes, without symbolic links.
     /// `server` is the postmaster, if one is running. This call blocks for about a millisecond.
     ///
-    /// A fencer left by an earlier agent is replaced without a gap. The new fencer inherits its postmaster, and its
-    /// deadline until another is set.
+    /// If a fencer from the previous agent process is still running, it is replaced without a gap in protection. The
+    /// new fencer inherits the old fencer's postmaster, and also its deadline until a new deadline is set.
     package static func start(
         guarding directory: FilePath, server: ProcessHandle? = nil
     ) throws(Errno) -> (Fencer, earlier: KillRecord?) {
         let earlier = predecessors(directory)
         let fencer = try Fencer(directory)
-        // The postmaster is set before the deadline, which might already have passed.
+        // Set the postmaster first. The inherited deadline might already have passed, in which case the fencer acts
+        // immediately.
         if let server {
             fencer.setPostmaster(server)
         } else if let known = earlier.compactMap(\.page.postmaster).first {
@@ -58,27 +61,30 @@ package final class Fencer: Sendable {
     package func setDeadline(_ deadline: Moment?) {
         let before = sharedMemory.deadline
         sharedMemory.setDeadline(deadline)
-        // The fencer is woken for every new deadline. It would find a later deadline when the earlier one passes, but
-        // after it has enforced a deadline it sleeps indefinitely and would miss the next lease.
+        // Wake the fencer for every new deadline. A fencer that is waiting for an earlier deadline would notice the
+        // change by itself, but a fencer that has already killed PostgreSQL sleeps indefinitely and would miss the new
+        // deadline.
         if deadline != nil, deadline != before { _ = try? process.send(cfencer_wake_signal()) }
     }
 
-    /// Sets the time from which the agent suspends PostgreSQL. If the fencer sleeps through that time because the whole
-    /// host was suspended, it kills PostgreSQL when it wakes up.
+    /// Sets the time from which the agent will keep PostgreSQL suspended. If the whole host is suspended at that time,
+    /// the fencer kills PostgreSQL as soon as the host resumes.
     package func expectSuspension(from moment: Moment?) {
         let before = sharedMemory.suspensionTime
         sharedMemory.expectSuspension(from: moment)
-        // The fencer wakes at the previously set time and then reads a later one, so it needs a signal only for an
-        // earlier one or if no wake-up is pending.
+        // Signal the fencer only if the new time is earlier than the old time or no wake-up is pending. Otherwise the
+        // fencer wakes up at the old time and reads the new time by itself.
         if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
             _ = try? process.send(cfencer_wake_signal())
         }
     }
 
     /// Sets the postmaster that the fencer kills, together with all its children regardless of their names and working
-    /// directories. Until then, the fencer searches for processes named `postgres` in the directory.
+    /// directories. Until a postmaster is set, the fencer searches for processes named `postgres` in the data
+    /// directory.
     package func setPostmaster(_ postmaster: ProcessHandle) {
-        // If /proc hides the start time, 0 matches no process and ``seesServer`` is false.
+        // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
+        // becomes false.
         setPostmaster(FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
     }
 
@@ -88,12 +94,12 @@ package final class Fencer: Sendable {
         _ = try? process.send(cfencer_wake_signal())
     }
 
-    /// Whether the fencer has found the postmaster and is permitted to kill it. It is nil if none is set or the fencer
-    /// has not checked yet.
+    /// Whether the fencer has found the postmaster and is permitted to kill it. Nil if no postmaster is set or the
+    /// fencer has not checked yet.
     package var canKillPostmaster: Bool? { sharedMemory.postmaster == nil ? nil : sharedMemory.canKillPostmaster }
 
-    /// Returns the reason why a fencer of this user could not kill the postmaster, or nil if it could. A running fencer
-    /// confirms that through ``seesServer``. This call blocks.
+    /// Returns the reason why a fencer running as this user could not kill the postmaster, or nil if it could. For a
+    /// fencer that is already running, ``canKillPostmaster`` gives the confirmed answer. This call blocks.
     package static func accessProblem(for postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
             return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
@@ -102,8 +108,8 @@ package final class Fencer: Sendable {
     }
 
     package var deadline: Moment? { sharedMemory.deadline }
-    /// The most recent kill by the fencer. ``clearLastKill()`` removes it, so that the next agent does not report it
-    /// again.
+    /// The most recent time that the fencer killed PostgreSQL. ``clearLastKill()`` removes the record, so that it is
+    /// not reported again after the agent restarts.
     package var lastKill: KillRecord? { sharedMemory.lastKill }
     package func clearLastKill() { sharedMemory.clearLastKill() }
     package var hasExited: Bool { process.hasExited }
@@ -140,8 +146,8 @@ final class FencerSharedMemory: Sendable {
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    /// The deadline, unless it has already been enforced. A server that is running after enforcement was started later,
-    /// and the deadline does not apply to it.
+    /// The fencer's deadline, or nil if the fencer has already enforced it. An enforced deadline no longer applies,
+    /// because any PostgreSQL server that is running now was started after the kill.
     var pendingDeadline: Moment? {
         var processes: Int32 = 0
         guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }

@@ -3,8 +3,9 @@
 import Glibc
 import SystemPackage
 
-/// In a cluster created with `initdb --allow-group-access`, backup tools read every file as a member of the owner's group.
-/// PostgreSQL gives all of its directories the same mode, so the directory that contains a file determines the file's mode.
+/// Chooses file modes that preserve group access to the data directory. In a cluster created with `initdb
+/// --allow-group-access`, backup tools read every file as a member of the owner's group. PostgreSQL gives all of its
+/// directories the same mode, so a file's mode is derived from the mode of its parent directory.
 package enum GroupAccess {
     package static func fileMode(in directory: FilePath) -> UInt32 { isAllowed(in: directory) ? 0o640 : 0o600 }
 
@@ -15,7 +16,7 @@ package enum GroupAccess {
         let mode = fileMode(for: path)
         let file = open(path.string, O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         guard file >= 0 else { throw FileError("create", path, .last) }
-        // The file exists and might already have taken effect, so a failure to set its mode is ignored.
+        // Ignore a failure to set the mode, because the file now exists and PostgreSQL might already have acted on it.
         _ = fchmod(file, mode)
         close(file)
     }

@@ -11,7 +11,8 @@ package enum HostResolver {
         of host: String, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> [String] {
         let pending = PendingValue<[String]>()
-        // This bypasses the limit of `offPool`, so that a hung name server cannot starve file operations.
+        // Use the thread pool directly instead of `offPool`, so that lookups at a hung name server cannot use up the
+        // threads that `offPool` allows for file operations.
         BlockingThreadPool.shared.run { pending.resolve(addresses(of: host)) }
         return await pending.value(by: deadline, time: time) ?? []
     }

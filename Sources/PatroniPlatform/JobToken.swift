@@ -1,16 +1,18 @@
-// The cancellation and lease state of a long-running job, which is checked immediately before every irreversible step.
+// Tracks whether a long-running background job, such as a promotion, is still allowed to continue. The job checks this
+// immediately before every irreversible step.
 
 import Glibc
 import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// A disk, a script or the whole host might have stalled since the job began. In that time the job might have been
-/// cancelled, or another member might have become the leader. Code that starts, stops, promotes or writes therefore
-/// checks the token immediately beforehand.
+/// Records whether a background job has been cancelled and when this member's leader lock expires. A disk, a script or
+/// the whole host can stall while a job runs. In that time the job might be cancelled, or another member might become
+/// the leader. Code that starts, stops or promotes PostgreSQL or writes files therefore checks this token immediately
+/// beforehand.
 ///
 /// The token is task-local. Unlike task cancellation, it can also be checked on other threads, and it includes the time
-/// until which a primary may run.
+/// until which PostgreSQL is allowed to run as a primary.
 package final class JobToken: Sendable {
     /// The current task's token. The default token imposes no restrictions.
     @TaskLocal package static var current = JobToken()
@@ -32,7 +34,7 @@ package final class JobToken: Sendable {
 
     package var isCancelled: Bool { state.withLock { $0.isCancelled } }
 
-    /// Whether a lease limits how long a primary may run.
+    /// Whether a time limit is set for running PostgreSQL as a primary. The limit is the expiry of the leader lock.
     package var isPrimaryLimited: Bool { state.withLock { $0.leaseExpiry != nil } }
 
     /// Returns whether the lease that allows a primary to run has expired.

@@ -9,7 +9,7 @@ import SystemPackage
 struct LogTarget: Sendable, Equatable {
     /// The directory of the log file, or nil for standard error.
     var directory: FilePath?
-    /// The size in bytes that the file is rotated before reaching.
+    /// The maximum size of the log file in bytes. The file is rotated before it would reach this size.
     var fileSize = 25_000_000
     /// The number of rotated files to keep.
     var fileCount = 4
@@ -18,7 +18,7 @@ struct LogTarget: Sendable, Equatable {
     var path: FilePath? { directory.map { $0.appending("patroni.log") } }
 }
 
-/// The log lines that are delayed or dropped because the disk or the reader is slow.
+/// The numbers of log lines that are queued or were dropped because the disk or the reader of the log is slow.
 package struct LogBacklog: Sendable, Hashable {
     package var queuedLineCount = 0
     /// The number of lines dropped since the last successful write.
@@ -144,7 +144,8 @@ private final class LogSink {
         if target.fileCount == 0 {
             unlink(path.string)
         } else {
-            // Only existing files are renamed, so a large configured count costs nothing.
+            // Find the first unused file number, so that only existing files are renamed even if the configured file
+            // count is large.
             var free = 1
             while free < target.fileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
             for number in stride(from: free - 1, to: 0, by: -1) {

@@ -1,4 +1,4 @@
-// The child process that decodes preserved WAL, so that row contents cannot crash the agent or exhaust its memory.
+// Decodes saved diverged WAL in a child process, so that the row contents cannot crash the agent or exhaust its memory.
 
 import Glibc
 import PatroniClusterModel
@@ -7,7 +7,8 @@ import SystemPackage
 
 /// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.
 package final class LossDecoderProcess: Sendable {
-    /// The first argument of the child. The second is the directory with the preserved WAL.
+    /// The command-line argument that makes this executable run as the WAL decoder. It is followed by the directory
+    /// that contains the saved WAL.
     package static let argument = "--decode-lost-wal"
     private static let concurrencyLimit = 4
     private static let running = Atomic(0)

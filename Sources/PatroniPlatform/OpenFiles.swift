@@ -3,8 +3,9 @@
 import Glibc
 
 package enum OpenFiles {
-    /// The soft limit to request. The default is far below the hard limit. A much higher value has no benefit, and
-    /// would slow down a child that closes all inherited descriptors.
+    /// The soft limit on open files that the process requests, because the default soft limit is far below the hard
+    /// limit. A much higher value has no benefit, and would slow down a child process that closes all inherited
+    /// descriptors.
     private static let desiredLimit: rlim_t = 32_768
 
     /// The effective limit. The first access raises the soft limit as far as is allowed and useful.

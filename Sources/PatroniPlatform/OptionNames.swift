@@ -12,7 +12,8 @@ package struct OptionNames: Sendable {
         withValue = (try? JSON.parse(helpDump))?["command"].map(Self.names) ?? []
     }
 
-    /// Replaces each `--option=` with `--option` and an empty argument. `helpDump` is evaluated only if there might be one.
+    /// Replaces each `--option=` with `--option` followed by an empty argument. `helpDump` is evaluated only if some
+    /// argument looks like `--option=`.
     package static func separatingEmptyValues(_ arguments: [String], helpDump: @autoclosure () -> String) -> [String] {
         guard arguments.contains(where: { emptyOption($0) != nil }) else { return arguments }
         let options = OptionNames(helpDump: helpDump()).withValue

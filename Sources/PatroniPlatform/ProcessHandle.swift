@@ -6,7 +6,8 @@ import Glibc
 import PatroniSupport
 import Synchronization
 
-/// Refers to a process by its pidfd. The exit is detected when it happens, not when the zombie is reaped.
+/// A handle to a running process, based on its pidfd. It detects the exit as soon as it happens, without waiting for
+/// the zombie to be reaped.
 package final class ProcessHandle: Sendable {
     package let pid: Int32
     /// The start time, which distinguishes this process from a later one with the same PID.
@@ -24,9 +25,10 @@ package final class ProcessHandle: Sendable {
         var monitorID: UInt64?
     }
 
-    /// Returns nil if the process does not exist or is a zombie.
+    /// Creates a handle, or returns nil if the process does not exist or is a zombie.
     ///
-    /// If `isOurChild` is true, this process started it and reaps it when it exits. No other process is ever reaped.
+    /// Pass `isOurChild: true` if the calling process started the target process. The handle then reaps the target when
+    /// it exits. Other processes are never reaped.
     package init?(pid: Int32, isOurChild: Bool = false) {
         guard pid > 0 else { return nil }
         let fd = cplatform_pidfd_open(pid)

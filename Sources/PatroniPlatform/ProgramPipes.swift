@@ -93,7 +93,8 @@ final class ProgramPipes: Sendable {
         return count > 0 ? buffer[..<count] : nil
     }
 
-    /// Polls before each write, so that a stalled log reader cannot block the cancellation of the program.
+    /// Copies the subprocess's output to `descriptor`. It polls before each write, so that a stalled log reader cannot
+    /// block the cancellation of the subprocess.
     private func relay(_ bytes: ArraySlice<UInt8>, to descriptor: Int32, until stop: Int32) {
         var rest = bytes
         while !rest.isEmpty {

@@ -11,7 +11,7 @@ extension ProgramRun {
     package static func runInForeground(
         _ executable: FilePath, _ arguments: [String], environment: [String: String], input: String? = nil
     ) async throws(Errno) -> Int32 {
-        // `errno` belongs to the thread that runs the program, so the error is read there.
+        // Read `errno` inside the closure, because it is local to the thread that runs the program.
         try await offPool { () throws(Errno) in try spawnAndWait(executable, arguments, environment, input: input) }
     }
 

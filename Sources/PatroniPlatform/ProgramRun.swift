@@ -18,7 +18,8 @@ package struct ProgramRun: Sendable {
 
     private var executable: String { commandLine.first ?? "" }
 
-    /// `words` is the executable followed by its arguments. `environment` is added to the environment of this process.
+    /// `commandLine` is the executable followed by its arguments. `environment` is added to the environment of this
+    /// process.
     package init(
         _ commandLine: [String], environment: [String: String] = [:], input: String? = nil, output: ProgramOutput = .captured
     ) {
@@ -39,10 +40,11 @@ package struct ProgramRun: Sendable {
         let reading = Task { await pipes.communicate() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
             let ending = ProgramResult.Termination(waitStatus: process.exitStatus ?? Self.unknownWaitStatus)
-            // A process that was killed could not terminate its children. For example, the child of pg_basebackup would
-            // keep writing WAL files.
+            // If a signal killed the process, kill the rest of its session, because the process could not terminate its
+            // own children. For example, the child of pg_basebackup would keep writing WAL files.
             if case .signalled = ending { await killSession(process.pid) }
-            // Processes that were deliberately left running can keep the pipes open indefinitely.
+            // Wait at most 5 seconds for the remaining output, because processes that were deliberately left running
+            // can keep the pipes open indefinitely.
             let drainDeadline = min(deadline, SystemTime().now + .seconds(5))
             if await withDeadline(drainDeadline, { await reading.value }) == nil { pipes.cancel() }
             let texts = await reading.value

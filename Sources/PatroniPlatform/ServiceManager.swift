@@ -17,7 +17,7 @@ package final class ServiceManager: Sendable {
         guard let socket = environment["NOTIFY_SOCKET"], socket.hasPrefix("/") || socket.hasPrefix("@") else {
             return nil
         }
-        // A watchdog that was configured for another process does not apply.
+        // Ignore the systemd watchdog if `WATCHDOG_PID` names another process.
         let isOurs = environment["WATCHDOG_PID"].map { $0 == String(SystemInfo.processID) } ?? true
         let limit = environment["WATCHDOG_USEC"].flatMap { Int64($0) }.flatMap { $0 > 0 && isOurs ? $0 : nil }
         self.init(socket: socket, watchdogTimeout: limit.map { .microseconds($0) })

@@ -27,10 +27,11 @@ package enum ProcessSignal: Sendable, Hashable, CaseIterable {
     }
 }
 
-/// Converts signals to stream elements. Signal handlers are process-wide, so only one stream can exist at a time.
+/// Delivers signals as the elements of an asynchronous stream. Signal handlers are process-wide, so only one stream can
+/// exist at a time.
 ///
-/// A handler writes each signal to a pipe. Dispatch would require ignoring the signals, and subprocesses inherit
-/// ignored signals, whereas handlers are reset to the default.
+/// A handler writes each signal to a pipe. Dispatch signal sources are not used, because they require the signals to be
+/// ignored, and subprocesses inherit ignored signals. Handlers, in contrast, are reset to the default in a subprocess.
 package enum SignalStream {
     /// Installs the handlers and ignores SIGPIPE. The stream buffers the newest 64 signals.
     package static func start(_ signals: [ProcessSignal]) throws(Errno) -> AsyncStream<ProcessSignal> {

@@ -26,7 +26,8 @@ package struct Alarm: Sendable {
 extension TimeSource {
     /// Returns between 0.5 and 1.5 times `delay`, so that members do not act simultaneously.
     package func jittered(_ delay: Duration) -> Duration {
-        // The low digits of the clock are random enough. Members on the same host read them at different times.
+        // Use the low digits of the clock as the random number. They differ even between members on the same host,
+        // which read the clock at different times.
         let fraction = now.nanoseconds / 100 % 1000
         return delay / 2 + delay * Int(fraction) / 1000
     }
@@ -68,7 +69,8 @@ package struct SystemTime: TimeSource {
         return .seconds(Int64(time.tv_sec)) + .nanoseconds(Int64(time.tv_nsec))
     }
 
-    /// `ContinuousClock` uses `CLOCK_BOOTTIME` timers, so a deadline that passes during a system suspend is due on resume.
+    /// Sleeps until the deadline. If the deadline passes while the system is suspended, the sleep ends as soon as the
+    /// system resumes, because `ContinuousClock` uses `CLOCK_BOOTTIME` timers.
     package func sleep(until deadline: Moment) async {
         let remaining = deadline - now
         if remaining > .zero { try? await Task.sleep(for: remaining, tolerance: .zero, clock: .continuous) }

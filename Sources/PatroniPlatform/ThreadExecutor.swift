@@ -99,5 +99,6 @@ package func offPool<Value: Sendable>(
     return await pending.value(by: deadline, time: time)
 }
 
-/// The limit ensures that a failed disk cannot occupy the threads that other work needs.
+/// Limits the number of concurrent `offPool` calls, so that calls that hang on a failed disk cannot occupy the threads
+/// that other work needs.
 private let blockingCalls = BlockingCallLimiter(limit: 64)

@@ -4,7 +4,7 @@ import CPlatform
 import Glibc
 import SystemPackage
 
-/// An open watchdog device, which is armed from initialization. Any call can block on slow hardware.
+/// An open watchdog device. Its countdown starts as soon as the device is opened. Any call can block on slow hardware.
 ///
 /// The descriptor is close-on-exec, because the countdown cannot be stopped while any process has the device open.
 package struct WatchdogDevice: Sendable {
@@ -39,7 +39,8 @@ package struct WatchdogDevice: Sendable {
             (name, supportsSettingTimeout, canBeStopped) = (found.name, found.takesTimeout, found.canBeStopped)
             timeout = try driver == .testing ? 60 : Self.timeout(descriptor, path)
         } catch {
-            // A file that is not a watchdog device must not be written to.
+            // If the file is not a watchdog device, close it without writing to it. Otherwise stop the countdown that
+            // opening the device has started.
             if error.cause == .system(Errno(ENOTTY)) { close(descriptor) } else { try? Self.stop(descriptor, path) }
             throw error
         }
@@ -72,7 +73,8 @@ package struct WatchdogDevice: Sendable {
             // The constants are WDIOC_SETOPTIONS and WDIOS_DISABLECARD from linux/watchdog.h.
             var options: Int32 = 1
             if ioctl(descriptor, 0x8004_5704, &options) == 0 { return true }
-            // If the driver does not support this request, its reported capability is trusted.
+            // If the driver does not support the disable request, rely on whether the driver claims that the device can
+            // be stopped.
             return errno != EBUSY && canBeStopped
         }
     }

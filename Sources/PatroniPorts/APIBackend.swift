@@ -18,17 +18,17 @@ package protocol APIBackend: Sendable {
     /// Returns the sources of a setting's value, or nil if there is no such setting.
     func explain(_ setting: String) async -> SettingExplanation?
 
-    /// Returns the WAL tails that this member has discarded, newest first.
+    /// Returns the records of diverged WAL that this member has discarded, newest first.
     func divergedWALRecords() async -> [DivergedWAL]
-    /// Returns the discarded WAL tails with their decoded transactions.
+    /// Returns the records of discarded diverged WAL, each with its decoded transactions.
     func lostChanges() async -> [LostChanges]
 
     // MARK: DCS
 
     func readCluster() async throws(DCSError) -> Cluster
-    /// A nil version writes unconditionally.
+    /// Writes the dynamic configuration to the DCS. If `ifVersion` is nil, the write is unconditional.
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome
-    /// A nil request clears the key. A nil version writes unconditionally.
+    /// Writes the `failover` key, or clears it if `request` is nil. If `ifVersion` is nil, the write is unconditional.
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?) async -> WriteOutcome
 
     // MARK: HA loop
@@ -66,7 +66,8 @@ package protocol APIBackend: Sendable {
 
     /// Handles a primary's request to continue without the DCS.
     func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent
-    /// Handles a heartbeat from the leader. `version` is the stamp of the takeover list that the leader relies on.
+    /// Handles a heartbeat from the leader. `version` is the version of the takeover list (the standbys that can take
+    /// over in a sealed failover) that the leader relies on.
     func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse
     /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
     func handleStepDown(of leader: MemberName) async

@@ -12,15 +12,18 @@ package protocol AgentHost: Sendable {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration
     /// Saves the dynamic configuration next to the data. Returns an error message if that fails.
     func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String?
-    /// Saves a standby's seal next to the data. Returns an error message if that fails.
+    /// Saves a standby's seal (its commitment to receive no more WAL from a failed leader) next to the data. Returns an
+    /// error message if that fails.
     func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal?
-    /// Saves the lease for this member's next agent, or removes it if the value is nil. Returns false if that fails.
+    /// Saves the lease so that it survives an agent restart, or removes the saved lease if `lease` is nil. Returns
+    /// false if that fails.
     func save(_ lease: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
-    /// Saves a marker next to the data that the cluster has had other members. Returns an error message if that fails.
+    /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
+    /// fails.
     func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
     func hasHadOtherMembers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)

@@ -4,7 +4,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The Citus dependencies of an agent. No election depends on them, because each group elects its own primary.
+/// The additional dependencies of an agent in a Citus cluster. No election depends on them, because each Citus group
+/// elects its own primary.
 package struct CitusDependencies: Sendable {
     package let group: Int
     package let groups: any CitusGroupReader
@@ -18,13 +19,13 @@ package struct CitusDependencies: Sendable {
     }
 }
 
-/// The coordinator's `pg_dist_node`, while this member is its primary.
+/// Updates `pg_dist_node` on the Citus coordinator. It is used while this member is the coordinator's primary.
 package protocol CitusNodeTable: Sendable {
-    /// Starts to update the table to the topology that was read from the DCS at `seen`. It returns without waiting for
-    /// the update.
+    /// Starts to update `pg_dist_node` to the topology that was read from the DCS at the time `seen`. The method
+    /// returns without waiting for the update.
     func reconcile(_ desired: [CitusTopology], seen: Moment) async
-    /// Handles a notification from a worker's primary, given the current topology of its group. If that primary is
-    /// about to stop, it returns once client statements are paused.
+    /// Handles a notification from a worker's primary, given the current topology of that worker's group. If the
+    /// worker's primary is about to stop, the method returns once client statements are paused.
     func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async
     /// Discards all state, because this member is no longer a primary.
     func reset() async

@@ -25,8 +25,9 @@ package protocol DCSClient: Sendable {
 
     /// Acquires the leader lock if it is free. It also succeeds if this member already holds the lock.
     func acquireLeader(by deadline: Moment) async -> LeaderLockResponse
-    /// Renews the leader lock for another `ttl`. A lock under an earlier session of this member is taken over. A
-    /// missing lock results in `lostTo(nil)`, because another member might have been the leader since.
+    /// Renews the leader lock for another `ttl`. If the lock belongs to an earlier DCS session of this member, it is
+    /// moved to the current session. A missing lock is not re-created and results in `lostTo(nil)`, because another
+    /// member might have been the leader since.
     ///
     /// If the backend has the `statusInLeaderObject` capability, `status` is stored in the same write. Other backends
     /// store it in ``writeStatus(_:by:)``.
@@ -36,8 +37,9 @@ package protocol DCSClient: Sendable {
     /// Writes `/sync` if it has the given version, and takes the leader lock from any holder. Without the
     /// `transactions` capability the lock is written second, and might be missing if the result is `unknown`.
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse
-    /// Takes over through the `successors` key. Without the `transactions` capability an election can happen between
-    /// the two writes, so the leader lock is taken only from `leader`.
+    /// Writes the `successors` key if it has the given version, and takes the leader lock, for a sealed failover with
+    /// asynchronous replication. The lock is taken only from `leader`, because without the `transactions` capability an
+    /// election can happen between the two writes.
     func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse
@@ -55,7 +57,8 @@ package protocol DCSClient: Sendable {
     /// newer history.
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
         -> WriteOutcome
-    /// Claims this timeline for a promotion, only if `last` is still the last one claimed.
+    /// Reserves `timeline` for a promotion, but only if `last` is still the most recently reserved timeline ID in the
+    /// DCS.
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome
     /// Writes the plan of a major upgrade, only if `last` is still stored.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome
@@ -63,7 +66,7 @@ package protocol DCSClient: Sendable {
 
     // MARK: Compare-and-swap writes, which are unconditional if the version is nil
 
-    /// A nil request clears the key (`{}`).
+    /// Writes the `failover` key. A nil request clears the key to `{}`.
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
     /// Writes the configuration only if it is missing or malformed, because an operator might have written it since the
@@ -78,11 +81,12 @@ package protocol DCSClient: Sendable {
 
     // MARK: The `initialize` key
 
-    /// Claims the right to bootstrap by creating the key with an empty value, if it is absent (HA-046).
+    /// Claims the right to bootstrap the cluster by creating the `initialize` key with an empty value, if that key is
+    /// absent (HA-046).
     func claimInitialize(by deadline: Moment) async -> WriteOutcome
     /// Writes the system identifier, after a bootstrap or to restore a lost key.
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome
-    /// Deletes the key after an unfinished bootstrap.
+    /// Deletes the `initialize` key after an unfinished bootstrap.
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome
 
     /// Deletes everything below the cluster's path (`patronictl remove`).
@@ -90,8 +94,8 @@ package protocol DCSClient: Sendable {
 
     // MARK: Lifecycle
 
-    /// Yields changes until the client is closed. After a lost connection the stream resumes automatically and yields
-    /// `eventsMissed`, which requires a fresh read.
+    /// A stream of changes in the DCS, which continues until the client is closed. After a lost connection the stream
+    /// resumes automatically and yields `eventsMissed`, which requires a fresh read of the cluster.
     var changes: AsyncStream<DCSChange> { get }
     /// Applies new timings from the dynamic configuration. Keys get the new `ttl` at their next renewal.
     func apply(_ timings: DCSTimings) async
@@ -125,7 +129,7 @@ package enum DCSChange: Sendable, Hashable {
     case failover
     /// `/sync` or `successors` changed.
     case sync
-    /// The leader's LSN changed, which wakes up the replicas.
+    /// The leader's LSN in the `status` key changed. This event starts an HA cycle on the replicas.
     case status
     case member(MemberName)
     case initialize

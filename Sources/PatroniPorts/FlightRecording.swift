@@ -5,7 +5,8 @@ import PatroniDiagnostics
 /// Stores flight record entries. Writing never blocks and never fails.
 package protocol FlightRecording: Sendable {
     func write(_ entry: FlightEntry)
-    /// Returns the entries from earlier runs, oldest first. Reading them can be slow, and nothing has to wait for it.
+    /// Returns the entries from earlier runs of the agent, oldest first. Reading them can be slow, so the agent does
+    /// not have to wait for the result.
     func earlierEntries() async -> [FlightEntry]
 }
 

@@ -1,23 +1,25 @@
-// The interface of the guards that fence PostgreSQL when the lease expires, even if the agent cannot.
+// The interface of the fencer and the watchdog, which stop PostgreSQL when the lease expires, even if the agent cannot.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// Ensures that PostgreSQL accepts no writes after the lease expires. Only `obstacle` can block.
+/// Ensures that PostgreSQL accepts no writes after the lease expires. Except for reading `promotionObstacle`, no call
+/// blocks.
 package protocol LeaseGuard: Sendable {
     /// Allows PostgreSQL to accept writes until `end`, or indefinitely if it is nil.
     func allowWrites(until end: Moment?)
-    /// Sets the deadline for a guard that can only reset the host. Unlike ``allowWrites(until:)``, it also applies to a
-    /// primary that no other member could replace, and it is nil as soon as no write is possible.
+    /// Sets the deadline for the watchdog, which can only reset the host. Unlike the deadline of
+    /// ``allowWrites(until:)``, it also applies to a primary that no other member could replace, and it is nil as soon
+    /// as no write is possible.
     func setWatchdogDeadline(_ end: Moment?)
-    /// Announces when the agent will suspend PostgreSQL unless it sets a later time first. A host that is frozen past
-    /// that time must not continue to write when it resumes.
+    /// Sets the time at which the agent will suspend PostgreSQL, unless the agent sets a later time first. If the host
+    /// is frozen past that time, PostgreSQL must not continue to write when the host resumes.
     func setSuspensionDeadline(_ moment: Moment?)
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
-    /// Why this member must not be promoted, or nil if it can be. It is checked just before a promotion and can block
-    /// briefly.
+    /// Why this member must not be promoted, or nil if it can be promoted. The property is read just before a promotion
+    /// and can block briefly.
     var promotionObstacle: String? { get async }
     /// Why even a running primary must step down, or nil if it can continue.
     var stepDownReason: String? { get }
@@ -29,13 +31,13 @@ package protocol LeaseGuard: Sendable {
 }
 
 package enum Fencing {
-    /// How long before the lease expires the fencer acts. It can be late on a busy host, clocks drift, and another
-    /// member can be promoted as soon as the lease expires. The agent has had its own chance to stop PostgreSQL by
-    /// then.
+    /// How long before the lease expires the fencer terminates PostgreSQL. The margin allows for delays on a busy host
+    /// and for clock drift, because another member can be promoted as soon as the lease expires. By then the agent has
+    /// already had time to stop PostgreSQL itself.
     package static let margin: Duration = .milliseconds(500)
 }
 
-/// Records that a guard terminated PostgreSQL.
+/// Records that the fencer terminated PostgreSQL.
 package struct FencingEvent: Sendable, Hashable {
     package var at: Moment
     package var terminatedProcessCount: Int
@@ -46,7 +48,7 @@ package struct FencingEvent: Sendable, Hashable {
     }
 }
 
-/// A guard that does nothing, so that only the agent enforces the lease.
+/// A `LeaseGuard` that does nothing, so that only the agent itself enforces the lease.
 package struct NoLeaseGuard: LeaseGuard {
     package init() {}
     package func allowWrites(until end: Moment?) {}

@@ -12,8 +12,8 @@ package protocol PeerClient: Sendable {
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
     /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON?
-    /// Sends the leader's heartbeat to a member, with the stamp of the takeover list that the leader relies on. Returns
-    /// nil if there is no response.
+    /// Sends the leader's heartbeat to a member. `version` is the version of the takeover list (the standbys that can
+    /// take over in a sealed failover) that the leader relies on. Returns nil if there is no response.
     func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse?

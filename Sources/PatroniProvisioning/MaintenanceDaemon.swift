@@ -6,7 +6,8 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// It is separate from the agent because it requires root, and because a witness has no agent. The cluster runs without it.
+/// The maintenance service of a node. It is a separate process from the agent, because it requires root and because a
+/// witness has no agent. The cluster keeps running if this service is down.
 struct MaintenanceDaemon {
     private static let interval = Duration.seconds(5)
 
@@ -63,8 +64,8 @@ struct MaintenanceDaemon {
     }
 
     private func renewCertificates() async throws(NodeError) {
-        // etcd and the agent detect new files, but PostgreSQL needs a reload. The marker keeps that pending if this
-        // process fails.
+        // After a renewal, PostgreSQL must be reloaded, whereas etcd and the agent detect the new files themselves. A
+        // marker file records the pending reload, so that it is not lost if this process fails.
         let marker = FilePath(EtcdReport.path(scope: node.scope)).parent.appending("reload-pending")
         if try certificates.isRenewalDue() {
             if node.role != .witness || CertificateAuthority(host: host).hasKey {
@@ -121,7 +122,7 @@ struct MaintenanceDaemon {
 
     private func performMaintenance(_ health: EtcdHealth, _ admin: EtcdAdmin) async throws(NodeError) {
         try health.upgradePath?.record(host.layout, isComplete: health.clusterStatus.isFullyHealthy)
-        // The reload makes the agent query etcd's members immediately.
+        // If the list of etcd endpoints has changed, reload the agent so that it queries etcd's members immediately.
         if try EtcdEndpointsFile(layout: host.layout).update(health.clusterStatus) {
             try await host.services.reloadIfRunning(Services.agent)
         }

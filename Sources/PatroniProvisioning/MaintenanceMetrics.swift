@@ -2,7 +2,8 @@
 
 import PatroniSupport
 
-/// Label values are valid node and cluster names, which need no escaping.
+/// The metrics of one node's maintenance service. Label values are not escaped, because they are valid node and cluster
+/// names.
 struct MaintenanceMetrics: Sendable {
     let node: NodeRecord
     var at: WallTime

@@ -23,7 +23,7 @@ extension JSONObject {
         }
         var inner = self[key]?.object ?? JSONObject()
         inner.set(value, at: path.dropFirst())
-        // A plain `nil` in this expression would become a JSON null.
+        // Use `.none` to remove the key, because a plain `nil` in this expression would become a JSON null.
         self[key] = inner.isEmpty ? .none : .some(.object(inner))
     }
 }

@@ -121,7 +121,8 @@ private struct JSONReader {
         throw error(text.isEmpty ? "unexpected character" : "bad number")
     }
 
-    /// The fast path for short non-negative integers. For any other number it resets the position and returns nil.
+    /// Parses a short non-negative integer as a fast path. For any other number, it resets the read position and
+    /// returns nil.
     private mutating func plainNumber() -> Int64? {
         let start = position
         var value: Int64 = 0

@@ -18,7 +18,7 @@ extension JSON {
     }
 }
 
-/// The reason why a record cannot be read.
+/// The reason why a stored JSON record cannot be decoded.
 package struct RecordError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }

@@ -11,7 +11,7 @@ extension JSON {
     private static let year10000: Int64 = 253_402_300_800_000_000
 
     /// Returns the special encoding of time and JSON values, or nil for types that use their `Codable` encoding.
-    /// ``JSON/decoded(_:)`` accepts both.
+    /// ``JSON/decoded(_:)`` accepts the special encoding as well as the `Codable` one.
     fileprivate static func encodeSpecialType(_ value: some Encodable) -> JSON? {
         switch value {
         case let json as JSON: json
@@ -27,8 +27,8 @@ extension JSON {
 
 /// A collection whose element order can differ between equal values.
 private protocol Unordered {
-    /// The number of array items per element. A dictionary with non-string keys is encoded as alternating keys and
-    /// values.
+    /// The number of JSON array items that one element of the collection occupies. It is two for a dictionary with
+    /// non-string keys, which is encoded as alternating keys and values.
     var itemsPerElement: Int { get }
 }
 

@@ -26,7 +26,8 @@ extension Duration {
     package var inNanoseconds: Int64 {
         let size = attoseconds.magnitude
         let (high, low) = (UInt64(size >> 64), UInt64(truncatingIfNeeded: size))
-        // This uses a single CPU division instruction, which `Int128` division does not.
+        // Check the range and divide with `dividingFullWidth`, which needs a single CPU instruction, unlike `Int128`
+        // division.
         guard high < 500_000_000 else { return attoseconds < 0 ? .min / 4 : .max / 4 }
         let found = Int64(UInt64(1_000_000_000).dividingFullWidth((high, low)).quotient)
         return attoseconds < 0 ? -found : found

@@ -4,7 +4,7 @@
 /// A date and time parsed from text. Ambiguous or incomplete dates are rejected instead of guessed, because a
 /// switchover might depend on them.
 package struct ParsedDateTime: Sendable, Hashable {
-    /// The parsed fields. Their offset is meaningful only if `hasZone` is true.
+    /// The parsed date and time fields. Their UTC offset is meaningful only if `hasZone` is true.
     package let parts: CalendarParts
     package let hasZone: Bool
 
@@ -28,7 +28,7 @@ private struct DateTimeParser {
         "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
         "december",
     ]
-    /// The weekdays, starting with that of 1970-01-01.
+    /// The weekday names, starting with Thursday because 1970-01-01 was a Thursday.
     private static let weekdays = ["thursday", "friday", "saturday", "sunday", "monday", "tuesday", "wednesday"]
 
     private var tokens: ArraySlice<Token>
@@ -202,7 +202,7 @@ private struct DateTimeParser {
         case UInt8(ascii: "+"),
             UInt8(ascii: "-") where clock != nil:
             return readZone(isWest: mark == UInt8(ascii: "-"))
-        // These separate the parts of a date that contains a month name.
+        // A hyphen or slash separates the parts of a date that contains a month name.
         case UInt8(ascii: "-"), UInt8(ascii: "/"): return !hasDate && clock == nil
         case UInt8(ascii: "."):
             if case .word = last { return true }

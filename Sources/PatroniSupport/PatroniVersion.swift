@@ -10,7 +10,7 @@ package enum PatroniVersion {
 package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     package static let name = "patroni-swift"
 
-    /// The package version: the Patroni version followed by the number of commits.
+    /// The package version, which is the Patroni version followed by the number of Git commits, such as `4.1.5+634`.
     package let number: String
     /// The commit hash, or nil if the build did not provide one.
     package let commit: String?

@@ -1,7 +1,7 @@
 // Removes secrets from flight records, including those in DCS values, URLs and error messages.
 
-/// Redacts values before they are recorded. Redaction is idempotent, and no rule reads the removed parts, so a record
-/// produces the same decisions as the original.
+/// Removes secrets from values before they are written to a flight record. Redaction is idempotent. No rule reads the
+/// removed parts, so replaying a redacted record produces the same decisions as the original.
 package enum Redaction {
     static let placeholder = "***"
 
@@ -69,8 +69,8 @@ package enum Redaction {
         return String(out + rest)
     }
 
-    /// Removes a leading value with libpq's quotes and backslash escapes. A quote that ends the word belongs to the
-    /// surrounding text.
+    /// Removes one value from the start of `rest`, honoring libpq's quotes and backslash escapes. A quote at the end of
+    /// an unquoted value is kept, because it belongs to the surrounding text.
     private static func skipValue(_ rest: inout Scalars, isInURL: Bool) {
         let quote = rest.first == "'" || rest.first == "\"" ? rest.popFirst() : nil
         while let scalar = rest.first {

@@ -41,7 +41,8 @@ extension Unicode.Scalar {
 }
 
 extension String {
-    /// The text for a comment or a message, on one line. The escapes cannot be reversed.
+    /// The text on one line, with control characters escaped, for use in a comment or a message. The escaping cannot be
+    /// reversed.
     package var escapedForDisplay: String {
         guard unicodeScalars.contains(where: \.isControlOrInvisible) else { return self }
         return unicodeScalars.reduce(into: "") { result, scalar in

@@ -31,7 +31,7 @@ extension String {
 }
 
 extension [String] {
-    /// `a, b or c`.
+    /// Joins the strings as in a sentence, such as `a, b or c`.
     package func joinedAsList(_ conjunction: String) -> String {
         count < 2 ? joined() : dropLast().joined(separator: ", ") + " \(conjunction) " + (last ?? "")
     }

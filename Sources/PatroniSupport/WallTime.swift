@@ -64,8 +64,8 @@ extension WallTime {
         return text + (offset < 0 ? "-" : "+") + (zone / 3600).padded(2) + ":" + (zone % 3600 / 60).padded(2)
     }
 
-    // This function and its inverse use Howard Hinnant's civil date algorithms, which are exact for the whole Gregorian
-    // calendar.
+    // Returns the number of days since 1970-01-01. This function and its inverse use Howard Hinnant's civil date
+    // algorithms, which are exact for the whole Gregorian calendar.
     static func days(year: Int, month: Int, day: Int) -> Int64 {
         let y = Int64(month <= 2 ? year - 1 : year)
         let era = y.flooredDivision(by: 400).quotient

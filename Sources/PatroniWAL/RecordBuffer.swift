@@ -2,8 +2,9 @@
 
 import PatroniClusterModel
 
-/// A buffer whose memory use does not depend on user data. Except for transaction records, only a logical decoding
-/// message can exceed ``retainedLimit``. The rest of such a message is verified but not retained.
+/// A buffer for one WAL record, whose memory use does not depend on the size of user data. Transaction records are
+/// always retained in full. The only other record that can exceed ``retainedLimit`` is a logical decoding message,
+/// whose excess bytes are checksummed but not retained.
 struct RecordBuffer {
     private static let retainedLimit = 4 << 20
     /// PostgreSQL's `XLogRecordMaxSize`.

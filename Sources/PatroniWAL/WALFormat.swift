@@ -22,7 +22,7 @@ package struct WALFormat: Sendable, Hashable {
     /// Returns whether a page image with this flag byte is compressed.
     func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (version < 15 ? 0x02 : 0x1C) != 0 }
 
-    /// The size of an entry in a commit's list of statistics to drop.
+    /// The size in bytes of one entry in the list of dropped statistics objects in a commit record.
     package var droppedStatisticsSize: Int { version < 18 ? 12 : 16 }
 }
 

@@ -48,8 +48,8 @@ package struct WALReader {
         return nil
     }
 
-    /// Returns the next record, or nil if there is no valid record at ``position``. That means the end of the WAL or
-    /// damage. See ``skipGap(before:)``.
+    /// Returns the next record, or nil if there is no valid record at ``position``. Nil means that the WAL ends here or
+    /// is damaged. To continue after damage, see ``skipGap(before:)``.
     package mutating func next() -> WALRecord? {
         var lsn = position.rawValue
         while true {
@@ -68,8 +68,8 @@ package struct WALReader {
         }
     }
 
-    /// Moves to the next valid record that is the first one on a later page. Returns false, without moving, if no such page
-    /// begins before `limit`.
+    /// Skips damaged or missing WAL by moving to the next page whose first record is valid. Returns false, without
+    /// moving, if no such page begins before `limit`.
     package mutating func skipGap(before limit: LSN) -> Bool {
         guard position.rawValue < Self.maximumPosition else { return false }
         let first = (position.rawValue / pageSize + 1) * pageSize
@@ -85,7 +85,8 @@ package struct WALReader {
 
     private enum AssemblyResult {
         case record(WALRecord)
-        /// A crash interrupted the record, and PostgreSQL continued the WAL at the first page that was missing.
+        /// A crash left the record incomplete, and PostgreSQL wrote new WAL starting at the first page that was missing
+        /// from the record.
         case abandoned
         case invalid
     }
@@ -125,14 +126,14 @@ package struct WALReader {
         var length: UInt64
         /// Whether the page begins with the continuation of a record.
         var isContinued: Bool
-        /// The number of bytes that remain of that record.
+        /// The number of bytes that remain of the record that continues from the previous page.
         var remainingLength: UInt32
         /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD`: the record that should have continued on this page was never completed.
         var overwritesContinuation: Bool
     }
 
-    /// Reads a page header. Returns nil if the page does not belong at this address, because a recycled segment still
-    /// has its old pages.
+    /// Reads the page header at `lsn`. Returns nil if the header contains a different address, which happens because a
+    /// recycled segment still has its old pages.
     private mutating func page(at lsn: UInt64) -> PageHeader? {
         guard let bytes = read(lsn, 24) else { return nil }
         var cursor = ByteCursor(bytes)

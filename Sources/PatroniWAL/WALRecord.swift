@@ -130,7 +130,8 @@ package struct WALRecord {
             parts.blocks[index].image?.range = cursor.take(size.image)
             parts.blocks[index].data = cursor.take(size.data)
         }
-        // The reader retains only the beginning of a very large record.
+        // Allow the main data to be incomplete, because the WAL reader retains only the beginning of a very large
+        // record.
         var header = ByteCursor(bytes)
         let isTruncated = Int(header.next(UInt32.self)) > bytes.count
         parts.mainData = cursor.take(isTruncated ? min(mainSize, cursor.remaining) : mainSize)

@@ -3,7 +3,8 @@
 import PatroniSupport
 import PatroniWAL
 
-/// A container is a list of four-byte entries, each with a kind and a length or an end offset, followed by their data.
+/// A converter from the binary jsonb format to JSON text. In that format, an object or array is a list of four-byte
+/// entries followed by their data. Each entry has a type and either a length or an end offset.
 struct BinaryJSON {
     private let bytes: [UInt8]
     private var output: [UInt8] = []

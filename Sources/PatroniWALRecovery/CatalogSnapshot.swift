@@ -1,4 +1,4 @@
-// The part of the system catalogs that is needed to decode a WAL tail. It is stored with the preserved WAL.
+// The part of the system catalogs that is needed to decode diverged WAL. It is stored together with the preserved WAL.
 
 /// Definitions of databases, relations and types. The names of relations, columns and types are already quoted by
 /// PostgreSQL.
@@ -12,7 +12,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var characters: [String]?
         /// The file of `pg_class` that ``Relation/block`` and ``Relation/offset`` refer to.
         package var classFile: UInt32 = 0
-        /// One of the unlogged tables, if there are any.
+        /// The name of one unlogged table in the database, as an example for a warning, or nil if there is none.
         package var unloggedTable: String?
         package var relations: [Relation] = []
         package var types: [DataType] = []
@@ -33,15 +33,18 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var kind = "r"
         package var tablespace: UInt32
         package var file: UInt32
-        /// The position of the relation's row in `pg_class`.
+        /// The block number of the relation's row in `pg_class`. `offset` is the row's line pointer number in that
+        /// block.
         package var block: UInt32 = 0
         package var offset = 0
-        /// Whether no catalog row that describes the relation was written after the fork.
+        /// Whether the relation's definition is the same as when the timelines diverged, because none of its catalog
+        /// rows was written since then.
         package var isUnchanged = false
         package var isHeap = true
-        /// The root of the partition tree, or the relation itself.
+        /// The OID of the root of the relation's partition tree, or the relation's own OID if it is not a partition.
         package var root: UInt32
-        /// The roots of the tables that a foreign key connects with this one, in either direction.
+        /// The OIDs of the tables that a foreign key connects with this table, in either direction. A partition is
+        /// represented by the root of its partition tree.
         package var linkedRoots: [UInt32] = []
         /// Whether a foreign key refers to the table or to its partition tree.
         package var isReferenced = false
@@ -93,7 +96,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
 
     package struct DataType: Sendable, Hashable, Codable {
         package enum Kind: String, Sendable, Codable {
-            /// `text` covers every type with the output function of `text`, such as `citext`.
+            /// The case `text` covers every type that uses the output function of PostgreSQL's `text` type, such as
+            /// `citext`.
             case base, text, domain, enumeration, array, range, multirange
         }
 
@@ -116,7 +120,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         /// The OID of the corresponding array type, or zero.
         package var array: UInt32 = 0
         package var labels: [Label] = []
-        /// Whether an enum label was added or renamed after the fork.
+        /// Whether an enum label was added or renamed after the timelines diverged.
         package var hasNewLabels: Bool?
 
         private enum CodingKeys: String, CodingKey {
@@ -128,7 +132,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         }
     }
 
-    /// The lowest transaction ID that the new primary can have assigned, or nil if it is unknown.
+    /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
     package var forkXID: UInt32?
     package var databases: [Database] = []
 
@@ -155,7 +159,7 @@ extension CatalogSnapshot.Database {
     }
 }
 
-/// A type that is not a domain.
+/// The data type of a column value, with any domain resolved to its base type.
 package struct ValueType: Sendable {
     indirect enum Layout: Sendable {
         case base, text

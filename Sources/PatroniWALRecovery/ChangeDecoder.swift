@@ -1,11 +1,15 @@
-// Decodes a WAL tail into events that describe its committed transactions, in commit order.
+// Decodes diverged WAL into events that describe its committed transactions, in commit order.
 
 import PatroniClusterModel
 import PatroniSupport
 import PatroniWAL
 
-/// Decodes consecutive records. A transaction is exact only if all its records were seen, each is on the allow-list of
-/// ``RecordKind`` and can be expressed as SQL, and it does not depend on an earlier inexact transaction.
+/// Decodes consecutive WAL records into transactions, and determines which transactions can be replayed exactly as SQL
+/// ("exact" transactions).
+///
+/// A transaction is exact only if three conditions hold. All of its records were read. Each record is on the allow-list
+/// of ``RecordKind`` and can be expressed as SQL. The transaction does not depend on an earlier transaction that cannot
+/// be replayed.
 package struct ChangeDecoder {
     private let catalog: CatalogSnapshot
     private let format: WALFormat
@@ -14,11 +18,13 @@ package struct ChangeDecoder {
     private var recorder: ChangeRecorder
     private var horizon = TransactionHorizon()
     private var ledger = ReplayLedger()
-    /// The transactions that were prepared after the fork and are neither committed nor rolled back.
+    /// The IDs of the transactions that were prepared after the timelines diverged and are neither committed nor rolled
+    /// back.
     private var preparedXIDs: Set<UInt32> = []
     private var changedDatabases: Set<UInt32> = []
     private var lastCommit = WallTime(microseconds: 0)
-    /// The reason why all later transactions are inexact.
+    /// The first problem found in the WAL or the catalog, or nil if there was none. Because of it, no later transaction
+    /// can be replayed exactly.
     private var defect: String?
 
     package init(
@@ -34,7 +40,8 @@ package struct ChangeDecoder {
         }
     }
 
-    /// Reports WAL that is missing or not understood. All transactions that commit after it are inexact.
+    /// Reports WAL that is missing or not understood. No transaction that commits after this point can be replayed
+    /// exactly.
     package mutating func reportDefect(_ reason: String) {
         emit(.gap(reason))
         defect = defect ?? reason
@@ -50,7 +57,8 @@ package struct ChangeDecoder {
         if !isUnderstood, defect == nil { reportDefect("the WAL record at \(record.start) is not supported") }
     }
 
-    /// Call this after the last record.
+    /// Emits the remaining sequence updates, and the warnings about unlogged tables and prepared transactions. Call
+    /// this after the last WAL record.
     package mutating func finish() {
         for database in catalog.databases {
             let statements = recorder.takeSequences(in: database.oid)

@@ -1,4 +1,5 @@
-// Translates WAL records into spool entries, before it is known whether their transactions commit.
+// Translates WAL records into SQL and stores it in temporary storage (the spool) until it is known whether each
+// transaction commits.
 
 import PatroniClusterModel
 import PatroniWAL
@@ -11,7 +12,8 @@ struct ChangeRecorder {
     private var cache = TupleCache()
     private var toast = ToastBuffer()
     private var speculativeInserts: [UInt32: (entry: SpoolEntry, text: String)] = [:]
-    /// The statements that advance sequences, by database and OID. Sequence changes do not belong to a transaction.
+    /// The `setval` statements that advance sequences, keyed by database OID and sequence OID. They are kept
+    /// separately, because sequence changes do not belong to a transaction.
     private var sequences: [UInt32: [UInt32: String]] = [:]
 
     init(_ catalog: CatalogSnapshot, _ format: WALFormat, fork: LSN, storage: any SpoolStorage) {
@@ -31,7 +33,8 @@ struct ChangeRecorder {
         sequences.removeValue(forKey: database)?.sorted { $0.key < $1.key }.map(\.value) ?? []
     }
 
-    /// Returns false if the record is not understood and belongs to no transaction.
+    /// Adds the changes in one WAL record to the spool. Returns false if the record is not understood and belongs to no
+    /// transaction.
     mutating func record(_ record: WALRecord, kind: RecordKind) throws(SpoolError) -> Bool {
         let xid = record.xid
         guard let parts = record.parts(format) else { return try addUnknown(by: xid, database: 0) }
@@ -54,7 +57,8 @@ struct ChangeRecorder {
             let file = RelationFile(&main)
             if main.next(UInt32.self) == 0 { relationMap.create(file, by: xid, isAfterFork: record.start >= fork) }
         case .truncateFile:
-            // VACUUM also truncates files, but only removes empty pages.
+            // Treat the record as a TRUNCATE only if an uncommitted TRUNCATE assigned the file. VACUUM also truncates
+            // files, but it removes only empty pages.
             main.skip(4)
             let file = RelationFile(&main)
             guard relationMap.isUncommitted(file), let writer = relationMap.writer(of: file) else { break }
@@ -69,8 +73,8 @@ struct ChangeRecorder {
             if let file, record.start >= fork { advanceSequence(file, &main) }
         case .generic:
             if file.flatMap(relationMap.writer(of:))?.relation.kind == "i" { break }
-            // The file is an index of a relation that was created after the fork, so its transaction is already
-            // inexact.
+            // Ignore the index of a relation that was created after the timelines diverged. Its transaction is already
+            // marked as impossible to replay exactly.
             if file.flatMap(relationMap.nameOfNewFile) != nil { break }
             return try addUnknown(by: xid, database: file?.database ?? 0)
         case .logicalMessage:
@@ -126,8 +130,9 @@ struct ChangeRecorder {
         )
     }
 
-    /// Records a change to a file that has no table definition. If the file was created after the fork, its DDL has
-    /// separate entries. Otherwise the effect of the change is unknown.
+    /// Records a row change in a relation file for which there is no table definition. If the file was created after
+    /// the timelines diverged, the DDL that created it is recorded separately. Otherwise the effect of the change is
+    /// unknown.
     private mutating func addToUnknownRelation(
         _ change: RowChange, in file: RelationFile, by xid: UInt32
     ) throws(SpoolError) {
@@ -139,8 +144,8 @@ struct ChangeRecorder {
         try spool.append(entry, text: text, by: xid)
     }
 
-    /// Records a `setval` statement. It never moves a sequence backward, because the new primary might have used later
-    /// values.
+    /// Records a `setval` statement for a sequence. The statement never moves the sequence backward, because the new
+    /// primary might have used later values.
     private mutating func advanceSequence(_ file: RelationFile, _ main: inout ByteCursor) {
         guard let writer = relationMap.writer(of: file), writer.relation.kind == "S" else { return }
         // The file is followed by a tuple header, last_value, log_cnt and is_called.

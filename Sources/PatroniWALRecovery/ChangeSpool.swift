@@ -17,7 +17,8 @@ package struct SpoolError: Error, CustomStringConvertible {
 /// The header of a spooled change, which identifies what the change affects. The SQL text follows it in the spool.
 struct SpoolEntry {
     enum Effect: UInt8 {
-        /// The change affects rows of the relation. If `relation` is zero, no later transaction can depend on it.
+        /// The change affects rows of the relation. If `relation` is zero, no later transaction can depend on the
+        /// change.
         case rows
         /// The change affects the definition of the relation, or another catalog object if `relation` is zero.
         case definition
@@ -31,8 +32,9 @@ struct SpoolEntry {
     var problem: ReplayObstacle?
 }
 
-/// Memory use is independent of the number and size of transactions: nothing is recorded per transaction, and the entries
-/// of a transaction are found by scanning forward from the point at which its ID could first appear.
+/// Temporary storage for decoded changes, in WAL order. Its memory use is independent of the number and size of
+/// transactions, because it keeps no state per transaction. To find the entries of a transaction, it scans forward from
+/// the earliest offset at which the transaction ID can appear.
 struct ChangeSpool {
     private static let headerSize = 18
     private static let bufferLimit = 4 << 20
@@ -41,11 +43,11 @@ struct ChangeSpool {
 
     private let storage: any SpoolStorage
     private var storedSize = 0
-    /// The entries after `storedSize`.
+    /// The most recent entries, which have not been written to `storage` yet. They start at the offset `storedSize`.
     private var buffer: [UInt8] = []
     private var window: (start: Int, bytes: [UInt8]) = (0, [])
-    /// An index for scans: no entry before `offset` has a transaction ID above `highestXID`. Removing a mark only makes
-    /// scans longer.
+    /// An index that tells a scan where to start. No entry before `offset` has a transaction ID above `highestXID`.
+    /// Removing an element is safe and only makes scans longer.
     private var scanIndex: [(highestXID: UInt32, offset: Int)] = []
     private var highestXID: UInt32?
 

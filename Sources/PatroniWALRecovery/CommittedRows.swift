@@ -16,7 +16,7 @@ package struct CommittedRows: Sendable, Hashable {
     package var firstCommit: WallTime?
     package var lastCommit: WallTime?
     package var rows: [RelationFile: RowCounts] = [:]
-    /// The relation files created after the fork, for new or rewritten tables.
+    /// The relation files that were created after the timelines diverged, for new or rewritten tables.
     package var newFiles: Set<RelationFile> = []
     /// The relation files removed by DROP, TRUNCATE or a table rewrite.
     package var removedFiles: Set<RelationFile> = []
@@ -29,9 +29,10 @@ package struct CommittedRows: Sendable, Hashable {
     package var endOfWAL = LSN.zero
     /// The files of sequences, and the files that extensions wrote with generic WAL records.
     package var otherFiles: Set<RelationFile> = []
-    /// Whether a counted transaction might have changes before the first record that was read.
+    /// Whether a counted transaction might have begun before the first WAL record that was read, so that some of its
+    /// changes are not counted.
     package var mightBeginEarlier = false
-    /// The lowest transaction ID that the new primary can have assigned.
+    /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
     package var forkXID: UInt32?
 
     /// A table, identified by database OID and table OID.
@@ -96,7 +97,8 @@ package struct CommitCounter {
         } else if let end = TransactionEnd(record, format) {
             finish(end, isAfterFork: record.start >= fork)
         } else if record.resourceManager == WALRecord.ResourceManagerID.xlog {
-            // The first change to a page after a checkpoint is often a hint bit, which writes a full-page image.
+            // Cache full-page images of `pg_class` from XLOG records too. The first change to a page after a checkpoint
+            // is often a hint bit, which writes the image in such a record.
             for block in record.parts(format)?.blocks ?? []
             where block.relation.fileNumber == PgClassRow.pgClassFileNumber && block.fork == 0 {
                 classRows.store(image: record.pageImage(block), of: block)
@@ -148,7 +150,7 @@ package struct CommitCounter {
 
     private func isSystemCatalog(_ relation: RelationFile) -> Bool { relation.isInitialCatalog || catalogFiles.contains(relation) }
 
-    /// Returns the counts. `end` is the end of the WAL.
+    /// Returns the totals of the committed transactions and their row changes. `end` is the LSN at which the WAL ends.
     package func result(end: LSN) -> CommittedRows {
         var found = totals
         found.prepared = prepared.count

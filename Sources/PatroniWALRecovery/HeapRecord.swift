@@ -49,7 +49,8 @@ enum HeapChange {
         case 0x00: counts.inserted = 1
         case 0x10:
             cursor.skip(7)
-            // INSERT … ON CONFLICT inserts a row speculatively, and deletes it if it detects a conflict.
+            // Count the deletion of a speculative row as an undone insert. INSERT … ON CONFLICT inserts a row
+            // speculatively, and deletes it if it detects a conflict.
             if cursor.next(UInt8.self) & 0x08 != 0 { counts.inserted = -1 } else { counts.deleted = 1 }
         case 0x20, 0x40: counts.updated = 1
         default:

@@ -2,8 +2,9 @@
 
 import PatroniWAL
 
-/// A transaction can have millions of subtransactions, which usually repeat a few patterns of counts. Each
-/// subtransaction therefore stores only a dictionary entry that refers to a shared pattern.
+/// The row counts of open transactions, stored compactly. A transaction can have millions of subtransactions, but most
+/// of them have identical counts. Each distinct set of counts (a pattern) is therefore stored once, and a
+/// subtransaction stores only the index of its pattern.
 struct PendingRowCounts {
     typealias Counts = [RelationFile: RowCounts]
 
@@ -12,7 +13,8 @@ struct PendingRowCounts {
         var referenceCount = 0
     }
 
-    /// The transaction of the latest change, whose counts are not in `patterns`.
+    /// The ID and row counts of the transaction that made the latest change. Its counts move to `patterns` when another
+    /// transaction makes a change.
     private var active: (xid: UInt32, counts: Counts) = (0, [:])
     private var patterns: [Pattern] = []
     private var indices: [Counts: UInt32] = [:]
@@ -27,7 +29,7 @@ struct PendingRowCounts {
         active.counts[file, default: RowCounts()] += counts
     }
 
-    /// Removes the transactions and returns their sum.
+    /// Removes the given transactions and returns the sum of their row counts for each relation file.
     mutating func remove(_ xids: [UInt32]) -> Counts {
         var total = Counts()
         for xid in xids {

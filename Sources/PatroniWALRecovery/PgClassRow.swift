@@ -17,7 +17,10 @@ package struct PgClassRow: Sendable, Hashable {
     /// The file number of pg_class itself, unless VACUUM FULL has rewritten it.
     static let pgClassFileNumber: UInt32 = 1259
 
-    /// - Parameter cache: Earlier rows of `pg_class`. An update record omits the unchanged beginning of the row.
+    /// Returns the `pg_class` rows that the WAL record inserts or updates.
+    ///
+    /// - Parameter cache: Earlier versions of `pg_class` rows. They are needed because an update record omits the
+    ///   unchanged beginning of the row.
     static func all(in record: WALRecord, _ format: WALFormat, cache: inout TupleCache) -> [PgClassRow] {
         guard let parts = record.parts(format) else { return [] }
         for block in parts.blocks where block.image != nil && block.fork == 0 {

@@ -1,4 +1,5 @@
-// The allow-list of WAL records. A record that is not listed here makes its transaction inexact.
+// The allow-list of WAL records that the decoder understands. If a transaction has a record that is not listed here, it
+// cannot be replayed exactly.
 
 import PatroniWAL
 

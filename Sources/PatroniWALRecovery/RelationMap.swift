@@ -22,13 +22,15 @@ struct RelationMap {
     private let format: WALFormat
     private var writers: [Key: TableWriter] = [:]
     private var files: [RelationFile: UInt32] = [:]
-    /// The OID of the relation that each `pg_class` row describes, tracked from the fork onward.
+    /// The OID of the relation that each `pg_class` row describes. The rows are tracked from the point at which the
+    /// timelines diverged.
     private var classRows: [TupleID: UInt32] = [:]
-    /// The file that each transaction has created since its last change of `pg_class`.
+    /// For each transaction ID, the relation file that the transaction has created since it last changed `pg_class`.
     private var lastCreated: [UInt32: RelationFile] = [:]
     /// The files that `TRUNCATE` has assigned, keyed by the open transaction.
     private var uncommittedFiles: [UInt32: Set<RelationFile>] = [:]
-    /// Other files that were created after the fork, with the name of their relation if that is known.
+    /// The relation files that were created after the timelines diverged, except by `TRUNCATE`. The value is the name
+    /// of the relation if it is known.
     private var newFiles: [Key: String] = [:]
 
     init(_ catalog: CatalogSnapshot, _ format: WALFormat) {
@@ -57,13 +59,14 @@ struct RelationMap {
         return file.fileNumber < 16384 ? file.fileNumber : file.database == 0 ? 0 : nil
     }
 
-    /// Returns whether old row versions in the file might be needed.
+    /// Returns whether the row versions in the relation file must be cached, because a later update or delete might
+    /// refer to them.
     func needsTuples(of file: RelationFile) -> Bool {
         guard let catalog = systemCatalogOID(of: file) else { return writer(of: file)?.relation.kind == "r" }
         return [Self.attributeCatalog, Self.classCatalog, Self.indexCatalog].contains(catalog)
     }
 
-    /// Returns the name of a relation whose file was created after the fork, or nil for other files.
+    /// Returns the name of the relation if its file was created after the timelines diverged, and otherwise nil.
     func nameOfNewFile(_ file: RelationFile) -> String? { newFiles[Key(database: file.database, oid: file.fileNumber)] }
 
     /// Returns whether an uncommitted `TRUNCATE` assigned the file. Only another `TRUNCATE` can shorten such a file.
@@ -72,7 +75,8 @@ struct RelationMap {
     mutating func create(_ file: RelationFile, by xid: UInt32, isAfterFork: Bool) {
         lastCreated[xid] = file
         guard isAfterFork else { return }
-        // The new primary might have assigned the same file number to another relation.
+        // Forget the relation that the catalog snapshot lists for this file number. The snapshot comes from the new
+        // primary, which might have assigned the same number to another relation.
         files[file] = nil
         newFiles[Key(database: file.database, oid: file.fileNumber)] = "<file \(file.fileNumber)>"
     }
@@ -113,8 +117,12 @@ struct RelationMap {
         return subject
     }
 
-    /// Only `RelationSetNewRelfilenumber` creates a file in the same tablespace and then updates an existing row of `pg_class`.
-    /// For a table, its only caller is `TRUNCATE`. Commands that rewrite a table insert a row for a transient table instead.
+    /// Detects a `TRUNCATE` from its change to `pg_class`, and maps the new file to the relation. Returns nil for other
+    /// changes.
+    ///
+    /// Only PostgreSQL's `RelationSetNewRelfilenumber` creates a file in the same tablespace and then updates an
+    /// existing row of `pg_class`, and for a table only `TRUNCATE` calls it. Commands that rewrite a table insert a row
+    /// for a transient table instead.
     private mutating func replaceFile(
         _ change: RowChange, of subject: UInt32?, in database: UInt32, by xid: UInt32
     ) -> CatalogChange? {

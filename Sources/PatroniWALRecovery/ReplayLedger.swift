@@ -1,6 +1,7 @@
 // Determines whether a committed transaction can be replayed, given the earlier transactions that cannot.
 
-/// A summary of the spool entries of one transaction.
+/// A summary of the decoded changes of one transaction: the relations that it affects and the reasons why it cannot be
+/// replayed.
 struct TransactionSummary {
     struct Problem: Equatable {
         var kind: ReplayObstacle
@@ -9,7 +10,7 @@ struct TransactionSummary {
 
     private(set) var database: UInt32 = 0
     private(set) var isEmpty = true
-    /// The first few distinct problems.
+    /// The first few distinct reasons why the transaction cannot be replayed exactly.
     private(set) var problems: [Problem] = []
     private(set) var relations: Set<UInt32> = []
     private(set) var changesDefinitions = false
@@ -28,8 +29,8 @@ struct TransactionSummary {
     }
 }
 
-/// Records the changes of the transactions that are not replayed. Each dictionary value is the ID of the first such
-/// transaction.
+/// Tracks what was changed by transactions that cannot be replayed, so that later transactions that depend on them are
+/// skipped too. In each dictionary, the value is the ID of the first skipped transaction that made such a change.
 struct ReplayLedger {
     /// The tables with skipped changes, keyed by partition root.
     private var changedTables: [CommittedRows.Table: UInt32] = [:]
@@ -38,7 +39,8 @@ struct ReplayLedger {
     /// The databases with skipped changes of unknown effect. The key 0 means all databases.
     private var unknownEffects: [UInt32: UInt32] = [:]
 
-    /// Returns the earlier transaction that this one might depend on.
+    /// Returns the ID of an earlier skipped transaction that the transaction in `summary` might depend on, or nil if
+    /// there is none.
     func dependency(of summary: TransactionSummary, _ map: RelationMap) -> UInt32? {
         let database = summary.database
         if let xid = unknownEffects[database] ?? unknownEffects[0] { return xid }
@@ -54,8 +56,8 @@ struct ReplayLedger {
 
     /// Records a transaction that is not replayed.
     ///
-    /// - Parameter isPartial: Whether the transaction might have changes that the summary lacks. They can only be in
-    ///   the same database.
+    /// - Parameter isPartial: Whether the transaction might have changes that the summary lacks. Any such changes are
+    ///   in the same database.
     mutating func skip(_ summary: TransactionSummary, xid: UInt32, isPartial: Bool, _ map: RelationMap) {
         let database = summary.database
         if summary.hasUnknownEffects || isPartial { unknownEffects[database] = unknownEffects[database] ?? xid }

@@ -7,14 +7,17 @@ import PatroniSupport
 package protocol LossRenderer: Sendable {
     mutating func begin(_ divergedWAL: DivergedWAL) -> String
     mutating func render(_ event: LossEvent) -> String
-    /// Ends the current tail. It also ends an interrupted transaction in a way that prevents it from being applied.
+    /// Ends the output for the current range of diverged WAL. If a transaction is incomplete, it is ended in a way that
+    /// prevents it from being applied.
     mutating func endDivergedWAL() -> String
+    /// Returns the final piece of the output.
+    ///
     /// - Parameter gaps: All reasons why the output is incomplete.
     mutating func finish(gaps: [String]) -> String
 }
 
-/// Renders a psql script in which only the statements of exact transactions are executable. All other text is escaped
-/// and placed in line comments.
+/// Renders a psql script in which a transaction's statements are executable only if the transaction can be replayed
+/// exactly. All other text is escaped and placed in line comments.
 package struct ReplayScript: LossRenderer {
     private var setup: [String] = []
     private var database: String?
@@ -23,7 +26,8 @@ package struct ReplayScript: LossRenderer {
 
     package init() {}
 
-    /// Later transactions can depend on earlier ones, so the first error stops the script.
+    /// The psql commands at the start of the script. They make the first error stop the script, because later
+    /// transactions can depend on earlier ones.
     private static let preamble = #"""
 
         \set ON_ERROR_STOP on
@@ -41,8 +45,8 @@ package struct ReplayScript: LossRenderer {
 
         """#
 
-    /// The commands that run after the setup of each connection. A psql variable carries over the IDs of the replayed
-    /// transactions.
+    /// The commands that run on each new database connection, after the session setup. The psql variable `replayed`
+    /// carries the IDs of the replayed transactions from one connection to the next.
     private static let sessionOptions = #"""
         SET patroni.replayed = :'replayed';
         \if :{?search_path}
@@ -89,7 +93,8 @@ package struct ReplayScript: LossRenderer {
                 + transaction.reasonsNotToExecute.map { Self.comment("NOT EXACT: \($0)") }.joined()
         }
         var text = ""
-        // String comparison would equate names that differ only in their Unicode normalization.
+        // Compare the database names as bytes, because Swift's string comparison would equate names that differ only in
+        // their Unicode normalization.
         if database?.utf8.elementsEqual(transaction.database.utf8) != true {
             text = hasPreamble ? "\nSELECT current_setting('patroni.replayed') AS replayed \\gset" : Self.preamble
             (database, hasPreamble) = (transaction.database, true)
@@ -114,7 +119,7 @@ package struct ReplayScript: LossRenderer {
     }
 }
 
-/// A JSON array of ``LostChanges``, with the additional key `setup`.
+/// Renders the decoded transactions as a JSON array of ``LostChanges`` objects, each with the additional key `setup`.
 package struct LossJSON: LossRenderer {
     private var setup: [String] = []
     private var problems: [String] = []
@@ -150,8 +155,8 @@ package struct LossJSON: LossRenderer {
         return ""
     }
 
-    /// Ends the current transaction. Its header is written after the statements, because an interruption changes the
-    /// header.
+    /// Ends the JSON object of the current transaction. The transaction's metadata is written after its statements,
+    /// because an incomplete transaction gets an additional reason why it cannot be replayed.
     private mutating func endTransaction(isWhole: Bool) -> String {
         guard var transaction = current.take() else { return "" }
         if !isWhole { transaction.reasonsNotToExecute.append("the rest of this transaction was not received") }

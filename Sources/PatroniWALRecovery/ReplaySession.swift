@@ -1,7 +1,8 @@
 // The session settings and temporary functions that the generated statements depend on.
 
 enum ReplaySession {
-    /// The WAL already contains the effects of triggers, rules and foreign key actions, so they must not fire again.
+    /// The session settings for a replay. `session_replication_role = replica` keeps triggers, rules and foreign key
+    /// actions from firing, because the WAL already contains their effects.
     private static let settings = [
         "client_encoding = 'UTF8'", "standard_conforming_strings = on", "search_path = pg_catalog, pg_temp",
         "session_replication_role = replica", "row_security = off", "DateStyle = ISO", "IntervalStyle = postgres",
@@ -15,8 +16,9 @@ enum ReplaySession {
         'Rows were changed after the failover, or this transaction was already replayed.'; END IF; END$$;
         """
 
-    /// `byteasend` returns its argument, which turns the bytes into a value of any varlena type. Stored values can contain
-    /// type OIDs, so the type must have the same OID as on the old primary.
+    /// SQL functions that turn stored bytes into a value of any varlena type. They use `byteasend`, which returns its
+    /// argument unchanged. The type must have the same OID as on the old primary, because stored values can contain
+    /// type OIDs.
     private static let storedValueFunctions = [
         """
         CREATE OR REPLACE FUNCTION pg_temp.retype(bytea, anyelement) RETURNS anyelement LANGUAGE internal IMMUTABLE \
@@ -29,8 +31,9 @@ enum ReplaySession {
         """,
     ]
 
-    /// Frozen rows keep their `xmin`, which can appear to be far in the future after a wraparound. A concurrent transaction
-    /// can have an ID in the near future.
+    /// Returns the SQL function `before_fork`, which tests whether a row's `xmin` precedes the divergence of the
+    /// timelines. An `xmin` far in the future counts as older, because frozen rows keep their `xmin` across a
+    /// wraparound. An `xmin` in the near future does not, because it can belong to a concurrent transaction.
     private static func beforeForkFunction(_ xid: UInt32) -> String {
         """
         CREATE OR REPLACE FUNCTION pg_temp.before_fork(xid) RETURNS boolean LANGUAGE sql STABLE AS \
@@ -38,8 +41,9 @@ enum ReplaySession {
         """
     }
 
-    /// `patroni.replayed` lists the transactions of this replay, as in `,745,746,`. If it is unset, rows are not protected. If
-    /// it is `force`, table definitions are not checked either.
+    /// SQL functions that keep a replay from overwriting rows or using table definitions that changed after the
+    /// failover. The setting `patroni.replayed` lists the transaction IDs of the replay itself, as in `,745,746,`. If
+    /// the setting is unset, changed rows are not detected. If it is `force`, table definitions are not checked either.
     private static let conflictCheckFunctions = [
         """
         CREATE OR REPLACE FUNCTION pg_temp.begin_replay() RETURNS void LANGUAGE plpgsql AS \

@@ -4,7 +4,8 @@ import PatroniSupport
 
 /// Escaping functions whose result is always a single line without control characters.
 package enum ReplayText {
-    /// Rewrites the quoted parts of a name that PostgreSQL has quoted as `U&"…"` if they contain control characters.
+    /// Takes a name that PostgreSQL has already quoted. If the name contains control characters, this function rewrites
+    /// its quoted parts in the `U&"…"` syntax with escapes.
     package static func identifier(_ quoted: String) -> String {
         guard quoted.unicodeScalars.contains(where: \.isControlOrInvisible) else { return quoted }
         var result = ""

@@ -1,4 +1,4 @@
-// The change of one row, as far as a heap record and earlier records describe it.
+// The change of one row, as reconstructed from a heap WAL record and the row versions in earlier records.
 
 import PatroniWAL
 
@@ -115,7 +115,8 @@ private struct Parser {
         change.old = flags & 0x04 != 0 ? HeapTuple(record, &main) : stored
         if flags & 0x08 != 0 { change.oldKey = HeapTuple(record, &main) }
         change.keepsUniqueColumns = lockBits & 0x10 == 0
-        // A logically logged update includes the old identity whenever it has changed.
+        // With `wal_level = logical`, an update record includes the old replica identity whenever that has changed. If
+        // the record does not include it, the identity is unchanged.
         change.keepsIdentity = flags & 0x1C == 0x10
         change.new = data.remaining > 0 ? updatedTuple(flags: flags, from: stored) : imageTuple(newID)
         return change

@@ -55,7 +55,8 @@ extension HeapTuple {
 /// Reads consecutive aligned values, as tuples, arrays and ranges store them.
 struct DatumCursor {
     private let bytes: [UInt8]
-    /// The index that alignment is relative to. It is -4 for the contents of a varlena value.
+    /// The index in `bytes` from which alignment is calculated. It is -4 for the contents of a varlena value, because
+    /// the four-byte header is not part of `bytes`.
     private let origin: Int
     private let hasCompressionMethod: Bool
     private var position: Int
@@ -73,7 +74,8 @@ struct DatumCursor {
     }
 
     mutating func next(length: Int, alignment: Int) -> RowValue {
-        // A value with a one-byte header is not aligned. Padding consists of zeros.
+        // Skip alignment padding, which consists of zeros. A varlena value that starts with a non-zero byte is not
+        // preceded by padding, because values with a one-byte header are not aligned.
         if length != -1 || !bytes.indices.contains(position) || bytes[position] == 0 { align(alignment) }
         guard !hasFailed, bytes.indices.contains(position), length > 0 || length == -1 else { return fail() }
         return length > 0 ? take(length, header: 0) : varlena()

@@ -2,7 +2,7 @@
 
 import PatroniWAL
 
-/// The SQL for one change. If the change is inexact, the text is only for display.
+/// The SQL for one change. If `problem` is set, the change cannot be replayed exactly, and the SQL is only for display.
 struct ChangeText {
     var text: String
     var problem: ReplayObstacle?
@@ -36,8 +36,8 @@ struct TableWriter {
         enums = fields.compactMap { $0.type?.enumeration }
     }
 
-    /// A statement that fails if the name refers to another table at replay time, or if a column or enum label has
-    /// changed.
+    /// A SQL statement that fails at replay time if the table's name now refers to another table, or if a column or
+    /// enum label has changed.
     var definitionCheck: String {
         var arguments = [SQLLiteral.quote(relation.name), "\(relation.oid)", "\(relation.columns.count)"]
         if let last = enums.flatMap(\.labels).map(\.oid).max() {
@@ -57,6 +57,8 @@ struct TableWriter {
 
     private var target: String { relation.hasChildren ? "ONLY \(name)" : name }
 
+    /// Returns the SQL for one row change.
+    ///
     /// - Parameter chunks: Removes and returns the TOAST chunks that the transaction has written for a value ID.
     func text(of change: RowChange, chunks: (UInt32) -> [UInt8]?) -> ChangeText {
         var problem = tableProblem
@@ -77,16 +79,17 @@ struct TableWriter {
         return ChangeText(text: hasNewColumns ? text + " <added columns not available>" : text, problem: problem)
     }
 
-    /// The statements that replay a `TRUNCATE`. They fail if the table has rows that were written after the failover. A
-    /// referenced table uses `DELETE`, because PostgreSQL truncates it only together with the referencing tables.
+    /// The SQL statements that replay a `TRUNCATE`. They fail if the table has rows that were written after the
+    /// failover. If a foreign key refers to the table, `DELETE` is used instead, because PostgreSQL truncates such a
+    /// table only together with the referencing tables.
     var truncation: ChangeText {
         let check = "SELECT pg_temp.expect_rows(0, count(*)) FROM ONLY \(name) WHERE NOT pg_temp.unchanged(xmin);"
         let statement = relation.isReferenced ? "/* TRUNCATE */ DELETE FROM ONLY \(name);" : "TRUNCATE \(target);"
         return ChangeText(text: "LOCK TABLE ONLY \(name);\t\(check)\t\(statement)", problem: tableProblem)
     }
 
-    /// Replaces TOAST pointers with their values. A pointer without chunks is kept, because an update reuses the
-    /// pointer of an unchanged value.
+    /// Replaces TOAST pointers with their values. If the transaction wrote no chunks for a pointer, the pointer is
+    /// kept, because an update reuses the pointer of an unchanged value.
     private func detoast(_ values: [RowValue], _ chunks: (UInt32) -> [UInt8]?) -> [RowValue] {
         var budget = RowValue.sizeLimit
         return values.map { value in
@@ -164,8 +167,8 @@ struct TableWriter {
     ) -> String {
         let unchanged = "pg_temp.unchanged(xmin)"
         let compared = fields.filter { !$0.column.isGenerated }
-        // An earlier run of the script might have written a version from after the fork, which is then recognized by
-        // its values.
+        // If the old row version was itself written after the timelines diverged, an earlier run of the replay script
+        // might have re-created it with a new `xmin`. Such a row is recognized by its values instead.
         let mightBeLost = change.old?.xmin.map { !RunningTransactions.isBefore($0, forkXID) } ?? true
         if let key = keyValues(change, old: old, new: new) {
             let tests = fields.filter(\.column.isKey).map { field in
@@ -194,7 +197,8 @@ struct TableWriter {
         return "ctid = (SELECT ctid FROM ONLY \(name) WHERE \(test) LIMIT 1)"
     }
 
-    /// Compares output text, because `=` is missing for some types and equates different values for others (1.0 and 1.00).
+    /// Returns a SQL condition that compares the columns with the row's values as text. The `=` operator is not used,
+    /// because some types lack it and others treat different values as equal (1.0 and 1.00).
     private func sameText(_ fields: [Field], _ row: [RowValue], _ problem: inout ReplayObstacle?) -> String {
         let values = fields.map { field in
             if field.type == nil { problem = problem ?? .unreadableValue }

@@ -12,8 +12,8 @@ struct ToastBuffer {
         .init(name: "chunk_data", type: 17, length: -1, alignment: 4),
     ]
 
-    /// The chunks, keyed by transaction ID and value ID. Chunks beyond the limits are dropped, which makes the value
-    /// too short to be used.
+    /// The concatenated TOAST chunks, keyed by transaction ID and value ID. Chunks that exceed the size limits are
+    /// dropped, and the incomplete value is later treated as unreadable.
     private var values: [UInt32: [UInt32: [UInt8]]] = [:]
     private var size = 0
 
@@ -29,8 +29,8 @@ struct ToastBuffer {
         return true
     }
 
-    /// Removes and returns the chunks of a value. Returns nil if the transaction has not written the value since its
-    /// previous use.
+    /// Removes and returns the chunks of a TOAST value. Returns nil if the transaction has not written the value, or if
+    /// its chunks were already taken.
     mutating func take(_ id: UInt32, by xid: UInt32) -> [UInt8]? {
         guard let chunks = values[xid]?.removeValue(forKey: id) else { return nil }
         if values[xid]?.isEmpty == true { values[xid] = nil }

@@ -8,7 +8,7 @@ struct TransactionEnd {
 
     var kind: Kind
     var xid: UInt32
-    /// The IDs of its subtransactions. For a commit, those that were rolled back are excluded.
+    /// The IDs of the transaction's subtransactions. A commit record excludes those that were rolled back.
     var subtransactions: [UInt32] = []
     var time: WallTime
     /// Whether the record is for COMMIT PREPARED or ROLLBACK PREPARED.
@@ -41,8 +41,8 @@ struct TransactionEnd {
         if has(2) { removedFiles = Self.list(&cursor, size: 12) { RelationFile(&$0) } }
         if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsSize) }
         if has(3) { cursor.skip(Int(cursor.next(UInt32.self)) * 16) }
-        // The record of COMMIT PREPARED belongs to another transaction or to none, so it contains the prepared
-        // transaction's ID.
+        // For COMMIT PREPARED, take the prepared transaction's ID from the record data. The record header has the ID of
+        // another transaction, or none.
         if has(4) { (xid, wasPrepared) = (cursor.next(UInt32.self), true) }
         if cursor.hasOverrun { return nil }
     }

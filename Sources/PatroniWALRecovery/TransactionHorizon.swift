@@ -6,8 +6,8 @@ import PatroniWAL
 struct TransactionHorizon {
     /// Transactions with this ID or a later one began after the first observed record.
     private var firstCovered: UInt32?
-    /// One more than the highest ID that is known to appear in the WAL before the fork. The new primary has replayed that
-    /// WAL, so it assigns no lower ID.
+    /// The lowest transaction ID that the new primary can have assigned. It is one more than the highest ID in the WAL
+    /// before the timelines diverged, because the new primary has replayed that WAL.
     private(set) var forkXID: UInt32?
 
     mutating func observe(_ record: WALRecord, _ format: WALFormat, fork: LSN) {
@@ -31,7 +31,8 @@ struct TransactionHorizon {
 extension WALRecord {
     package var isShutdownCheckpoint: Bool { resourceManager == ResourceManagerID.xlog && info & 0xF0 == 0x00 }
 
-    /// The position of `nextXid` in a checkpoint record is the same from PostgreSQL 13 to 18.
+    /// Returns the next transaction ID from a shutdown checkpoint record, or nil for other records. Only PostgreSQL 13
+    /// to 18 are supported, in which `nextXid` has the same offset.
     fileprivate func nextXIDAtShutdown(_ format: WALFormat) -> UInt32? {
         guard isShutdownCheckpoint, format.version <= 18, let main = parts(format)?.mainData else { return nil }
         var cursor = ByteCursor(bytes, main)

@@ -2,8 +2,9 @@
 
 import PatroniWAL
 
-/// The contents of a position change only through a heap record for that position. The cache is therefore correct as
-/// long as it receives every such record of a file, in order. Evicting a page is always safe.
+/// A cache of row versions, keyed by their position in a relation file. The tuple at a position changes only through a
+/// heap record for that position, so the cache is correct as long as it receives every heap record of a file, in order.
+/// Evicting a page is always safe.
 struct TupleCache {
     private struct PageID: Hashable {
         var file: RelationFile
@@ -17,7 +18,8 @@ struct TupleCache {
         var size = 200
     }
 
-    /// The older generation is dropped when the recent one reaches this size.
+    /// The size in bytes at which the cache evicts pages. When `recent` reaches this size, it replaces `older`, whose
+    /// pages are dropped.
     private static let generationSize = 8 << 20
 
     private var recent: [PageID: Page] = [:]
@@ -30,7 +32,9 @@ struct TupleCache {
         return page.tuples[id.offset] ?? HeapTuple(page: page.image, number: id.offset)
     }
 
-    /// - Parameter image: Nil if the page was replaced with unknown contents.
+    /// Replaces the cached contents of a page with a full-page image.
+    ///
+    /// - Parameter image: The page image, or nil if the page was replaced with unknown contents.
     mutating func store(image: [UInt8]?, of block: WALRecord.Block) {
         let key = PageID(file: block.relation, block: block.number)
         _ = remove(key)

@@ -58,7 +58,8 @@ struct RestartBody: Sendable, Hashable {
 struct Rejection: Error, Sendable, Hashable {
     var status: Int
     var text: String
-    /// The possible candidates, if known. They are separate from the message because clients match its exact text.
+    /// The members that could be the switchover candidate, if known. They are sent in a header instead of in the
+    /// message, because clients match the exact text of the message.
     var candidates: [MemberName] = []
 
     init(_ status: Int, _ text: String, candidates: [MemberName] = []) {
@@ -89,7 +90,7 @@ enum Schedule {
         return schedule
     }
 
-    /// A trailing time zone abbreviation is ambiguous, so it is treated as no time zone.
+    /// Parses a date and time. A trailing time zone abbreviation is ambiguous, so it is treated as no time zone.
     private static func read(_ text: String) -> ParsedDateTime? {
         if let found = ParsedDateTime(text) { return found }
         let words = text.split(separator: " ")

@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Produces the events once for all viewers, and only while there are viewers. dashboard.html documents the fields.
+/// Produces the server-sent events that update the dashboard page. The events are computed once for all viewers, and
+/// only while there are viewers. dashboard.html documents their fields.
 actor Dashboard {
     private let status: StatusHolder
     private let liveStatus: LiveStatusCache
@@ -46,7 +47,8 @@ actor Dashboard {
 
     // MARK: Page
 
-    /// The page's own policy restricts which script can run. Framing is forbidden to prevent clickjacking.
+    /// The response with the dashboard's HTML. The HTML contains a content security policy that restricts which script
+    /// can run. The header added here forbids framing, to prevent clickjacking.
     static let page = ServerResponse(
         status: 200, contentType: "text/html; charset=utf-8",
         headers: [("Cache-Control", "no-store"), ("Content-Security-Policy", "frame-ancestors 'none'")],
@@ -75,8 +77,9 @@ actor Dashboard {
         return stream
     }
 
-    /// Discards the peer data from earlier viewers, which might be stale, and polls again. The wait is limited so that
-    /// a hanging member does not delay the page for long. A blocked write is detected after four seconds.
+    /// Discards the other members' cached responses, which might be stale, and polls the members again. It waits at
+    /// most five seconds, so that a hanging member does not delay the page for long. That is long enough for the write
+    /// probe, which detects a blocked write after four seconds.
     private func refreshForFirstViewer() async {
         (peers, localWriteReport, lastCluster) = (PeerStatusCache(), nil, nil)
         _ = await collectState()

@@ -25,7 +25,7 @@ struct DashboardView {
         responses[snapshot.name] = MemberResponse(status: .reachable(status), whyResponse: .object(why), writes: writes)
         let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
         let assessment = assessment(cluster, responses)
-        // Omit the response time, which would make every event differ.
+        // Omit the response's timestamp, which would make every event differ from the previous one.
         why["at"] = nil
         why["remembered"] = nil
         why["etcd"] = nil
@@ -60,8 +60,8 @@ struct DashboardView {
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
-    /// The expiry of the leader lock, or null if it is unknown. It is exact if this member is the leader. For another
-    /// leader it is `ttl` after that leader's last contact with the DCS.
+    /// The expiry time of the leader lock, or null if it is unknown. The time is exact if this member is the leader.
+    /// Otherwise it is estimated as `ttl` after the leader's last contact with the DCS.
     private var lease: JSON {
         guard let cluster, !cluster.isUnlocked, let leader = cluster.leader else { return .null }
         let ttl = snapshot.settings.ttl

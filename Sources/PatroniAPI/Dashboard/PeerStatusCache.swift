@@ -6,8 +6,9 @@ import PatroniSupport
 
 struct PeerStatusCache {
     private(set) var responses: [MemberName: MemberResponse] = [:]
-    /// When each member last reached the DCS. A member that has been unresponsive since before the first viewer
-    /// connected gets the time of the first poll, because it might have reached the DCS just before.
+    /// When each member last reached the DCS. If a member has not responded since the first viewer opened the
+    /// dashboard, the time of the first poll is used, because the member might have reached the DCS just before that
+    /// poll.
     private(set) var lastDCSContact: [MemberName: WallTime] = [:]
     private var polledAt: Moment?
     private var historyPolledAt: Moment?
@@ -15,8 +16,8 @@ struct PeerStatusCache {
 
     func isStale(at now: Moment) -> Bool { polledAt.map { now - $0 > .seconds(2) } ?? true }
 
-    /// Returns true if the members' `/why` pages are due, and records that they are being requested. They are large, so
-    /// they are read less often, and again after a timeline change.
+    /// Returns true if it is time to fetch the members' `/why` pages, and records the fetch. The pages are large, so
+    /// they are fetched only every six seconds or after a timeline change.
     mutating func beginHistoryPollIfDue(on timeline: Timeline?, at now: Moment) -> Bool {
         if let historyPolledAt, now - historyPolledAt < .seconds(6), timeline == self.timeline { return false }
         (historyPolledAt, self.timeline) = (now, timeline)

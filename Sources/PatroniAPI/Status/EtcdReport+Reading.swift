@@ -19,7 +19,8 @@ extension EtcdReport {
     /// The maintenance service's metrics; empty on a node that `patroni init` or `join` has not set up.
     static func readMetrics(scope: String) async -> [UInt8] {
         let path = metricsPath(scope: scope)
-        // The path is on tmpfs, so this check does not block, and it saves most agents a thread switch.
+        // Check for the file on the calling thread. The path is on tmpfs, so the check does not block, and agents
+        // without the file avoid a thread switch.
         guard FileReading.exists(FilePath(path)) else { return [] }
         return await offPool { (try? FileReading.bytes(FilePath(path))) ?? [] }
     }

@@ -22,7 +22,7 @@ struct HealthCheck: Sendable {
         server = ServerSummary(snapshot, now: now)
     }
 
-    /// Returns whether the check depends on the lease rather than on the state of PostgreSQL.
+    /// Returns whether the health check at this path depends on the leader lock rather than on the state of PostgreSQL.
     static func isLeaderCheck(_ path: String) -> Bool {
         path == "/" || path.containsBytes("leader") || path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write")
     }
@@ -63,12 +63,14 @@ struct HealthCheck: Sendable {
         var isLeader = false
         var isPrimary = false
         var isStandbyLeader = false
-        /// The leader of a standby cluster does not count as a replica (API-050).
+        /// Whether the replica checks must fail. It is set for the leader of a standby cluster, which is in recovery
+        /// but does not count as a replica (API-050).
         var forbidsReplica = false
     }
 
     private var leaderChecks: LeaderChecks {
-        // In maintenance mode without the DCS, no lease is renewed, so the role of PostgreSQL decides (API-051).
+        // If the cluster is in maintenance mode and the DCS is unreachable, the leader lock cannot be renewed, so the
+        // result depends only on the role of PostgreSQL (API-051).
         if snapshot.cluster == nil, snapshot.settings.isPaused {
             return LeaderChecks(
                 isLeader: server.role == .primary || server.role == .standbyLeader,
@@ -76,7 +78,8 @@ struct HealthCheck: Sendable {
         }
         guard snapshot.isLeader(at: now) else { return LeaderChecks() }
         guard snapshot.settings.isStandbyCluster else {
-            // A restarted replica can win the lock long before it has replayed the acknowledged commits in its `pg_wal`.
+            // Do not report the leader as primary while it is still replaying its local WAL. A restarted replica can
+            // win the leader lock long before it has replayed the acknowledged commits in its `pg_wal`.
             return LeaderChecks(isLeader: true, isPrimary: server.standby?.endOfLocalWAL == nil)
         }
         return LeaderChecks(
@@ -125,8 +128,8 @@ struct HealthCheck: Sendable {
 
     // MARK: Probes
 
-    /// The result of `/liveness`: whether the HA loop is still running. A replica is allowed twice the delay of a
-    /// primary (API-056).
+    /// The result of `/liveness`: whether the HA loop is still running. The next HA cycle can be overdue by `ttl` on a
+    /// primary, and by twice `ttl` on a replica (API-056).
     var isLoopAlive: Bool {
         if snapshot.settings.isPaused { return true }
         let isPrimary = snapshot.role == .primary && snapshot.server.hasPostmaster
@@ -135,8 +138,8 @@ struct HealthCheck: Sendable {
     }
 
     /// Evaluates `/readiness`. Returns the reason to log, or nil if the member is ready (API-057 to API-059). A leader
-    /// whose PostgreSQL is down or unresponsive keeps its label until its lease expires, but failing this probe removes
-    /// it from Services immediately.
+    /// whose PostgreSQL is down or unresponsive fails this probe, which removes its pod from Kubernetes Services
+    /// immediately. The pod's role label would stay until the leader lock expires.
     func notReadyReason(_ query: Query = []) -> String? {
         if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }
@@ -159,6 +162,7 @@ struct HealthCheck: Sendable {
 }
 
 extension String {
-    /// Searches by bytes. `contains` compares characters, which takes longer than the rest of a health check.
+    /// Returns whether the string contains `word`, comparing bytes. The standard `contains` compares characters, which
+    /// takes longer than the rest of a health check.
     fileprivate func containsBytes(_ word: String) -> Bool { withCString { strstr($0, word) != nil } }
 }

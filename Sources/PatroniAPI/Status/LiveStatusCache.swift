@@ -8,8 +8,8 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Concurrent clients share one PostgreSQL query, and only one query runs at a time. A thousand clients or a hanging
-/// server therefore cost only one query.
+/// Caches this member's status for REST API clients. Concurrent clients share one PostgreSQL query, and only one query
+/// runs at a time. Even a thousand clients or a hanging PostgreSQL server therefore cause only one query.
 final class LiveStatusCache: Sendable {
     /// How long one query result is reused for all clients.
     static let lifetime: Duration = .milliseconds(100)
@@ -43,7 +43,8 @@ final class LiveStatusCache: Sendable {
         let end = time.now + timeout
         while true {
             if let rendered = cachedStatus(since: since) { return rendered }
-            // Wait even for a query that was sent too early for this caller, because only one query runs at a time.
+            // If a query is already running, wait for it even if it started too early to satisfy this caller, because
+            // only one query runs at a time.
             guard let query = joinOrStartQuery(since: since) else { continue }
             guard await query.value(by: end, time: time) != nil else { break }
         }

@@ -124,8 +124,9 @@ enum Metrics {
             "patroni_is_paused", "Value is 1 if auto failover is disabled, 0 otherwise.", snapshot.settings.isPaused)
     }
 
-    /// Adds the sealed failover metrics only if that feature can apply, so that the page otherwise matches Patroni's.
-    /// Alerts identify synchronous clusters by their gauge, so asynchronous clusters use a different one.
+    /// Adds the sealed failover metrics. They are omitted unless the settings allow for sealed failover, so that the
+    /// page otherwise matches Patroni's. Alert rules identify a synchronous cluster by the presence of
+    /// `patroni_sealed_failover_possible`, so an asynchronous cluster reports `patroni_successors` instead.
     private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover else { return }
         let isPossible = snapshot.cluster.map { $0.reportedSealingObstacle(snapshot.settings) == nil } ?? false
@@ -150,7 +151,7 @@ enum Metrics {
             String(snapshot.sealedFailoverCounts.suspensions))
     }
 
-    /// A state's number is its position in `MemberState` (API-126).
+    /// Adds the `patroni_postgres_state` metric. Its value is the position of the state in `MemberState` (API-126).
     private static func addState(_ server: ServerSummary, to page: inout Page) {
         let names = MemberState.allCases.map(metricName)
         let values = names.enumerated().map { "\($0.offset)=\($0.element)" }.joined(separator: ", ")

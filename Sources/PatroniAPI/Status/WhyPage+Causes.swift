@@ -1,4 +1,5 @@
-// Causes that outlast a single HA loop cycle. The agent's retries would otherwise hide them.
+// Adds persistent problems, such as a full volume or a failed clone, to the `GET /why` response. Otherwise the agent's
+// retries in later HA cycles would hide them.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -7,19 +8,21 @@ import PatroniPorts
 import PatroniSupport
 
 extension WhyPage {
-    /// The agent's memory at the start of the last recorded cycle.
+    /// The state of the decision rules at the start of the last recorded HA cycle.
     private var ruleState: RuleState? { log.entries.last { $0.cycle != nil }?.cycle?.ruleState }
 
     func addCauses(to page: inout JSONObject) {
         page["full_volume"] = snapshot.conditions.directoryOnFullVolume.map(JSON.string)
         page["apply_delay"] = snapshot.conditions.applyDelay.map(JSON.string)
-        // A reinitialization that was refused has left the data in place.
+        // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the
+        // existing data is still in place.
         if snapshot.state == .creatingReplica || snapshot.role == .uninitialized {
             page["clone_failure"] = ruleState?.cloneFailure.map { .string($0.reason) }
         }
     }
 
-    /// Why this member cannot rejoin the cluster. Takes precedence over the failed starts that follow from it.
+    /// Why this member cannot rejoin the cluster after its timeline has diverged. This reason is reported in preference
+    /// to the failed PostgreSQL starts that it causes.
     var rewindProblem: ReportedTrouble? {
         guard snapshot.state != .creatingReplica,
             snapshot.server.running.map({ $0.isStreaming || $0.isPrimary }) != true

@@ -55,8 +55,8 @@ struct WhyPage: Sendable {
         return ["members": .object(JSONObject(members)), "settings": .object(settings)]
     }
 
-    /// Whether sealed failover is possible, or why a failover has to wait for the lease. It is reported in synchronous
-    /// mode and with `sealed_failover: always`.
+    /// Whether sealed failover is possible, or why a failover has to wait for the leader lock to expire. Nil unless the
+    /// cluster uses synchronous mode or `sealed_failover: always`.
     private var sealedFailoverStatus: JSONObject? {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover, let cluster = snapshot.cluster else {
             return nil
@@ -65,7 +65,8 @@ struct WhyPage: Sendable {
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }
 
-    /// The last failed job, for the client that requested it.
+    /// The agent's most recent failed background job, such as a reinitialization. It lets the client that requested the
+    /// job detect the failure.
     private var lastFailure: JSONObject? {
         for entry in log.entries.reversed() {
             guard case .ended(let job, .failed(let why), _) = entry.event else { continue }
@@ -81,8 +82,8 @@ struct WhyPage: Sendable {
         rewindProblem ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
     }
 
-    /// The reason of the last HA cycle, if it is a warning. A timeline comparison or another attempt to start
-    /// PostgreSQL does not clear the warning that led to it.
+    /// The problem that the last HA cycle reported, or nil if that cycle gave no warning. Cycles that only waited for a
+    /// timeline comparison or a PostgreSQL start are skipped, so that the warning that caused them stays visible.
     private var lastCycleTrouble: ReportedTrouble? {
         for case let cycle? in log.entries.reversed().map(\.cycle) {
             guard let reason = cycle.steps.last?.verdict.decision.reason else { return nil }

@@ -26,7 +26,8 @@ struct ConfigurationDraft {
         var parameters = JSONObject(
             ControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
         parameters["wal_level"] = "replica"
-        // From PostgreSQL 19 on, the default is 128 because locks are counted differently.
+        // Set the value 64 only before PostgreSQL 19 or if the version is unknown. From PostgreSQL 19 on, the default
+        // is 128 because locks are counted differently.
         if version < 19 || version == .max { parameters["max_locks_per_transaction"] = 64 }
         if version < 13 { parameters["wal_keep_segments"] = 8 } else { parameters["wal_keep_size"] = "128MB" }
         tree = [

@@ -20,8 +20,8 @@ extension ConfigurationDraft {
         "synchronous_standby_names",
     ]
 
-    /// Imports the configuration of a running server. `login` is the connection string that was used to query it. The
-    /// agent connects in the same way if it is the superuser's.
+    /// Imports the configuration of a running PostgreSQL server. `login` is the connection string that was used to
+    /// query that server. Its user, password and options become the agent's superuser settings.
     mutating func importConfiguration(
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {

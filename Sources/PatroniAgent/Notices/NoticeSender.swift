@@ -14,7 +14,8 @@ import Synchronization
 final class NoticeSender: Notifier {
     private struct State {
         var settings: NotificationSettings
-        /// The delivery task of the newest notification. It waits for all earlier ones, which preserves the order.
+        /// The task that delivers the newest notification. Each delivery task waits for the previous task, so
+        /// notifications are delivered in order.
         var lastDelivery: Task<Void, Never>?
         var pendingCount = 0
     }
@@ -95,7 +96,8 @@ final class NoticeSender: Notifier {
         }
     }
 
-    /// The HTTP client's messages contain only the host and never the path, which holds the secret.
+    /// Posts the notification to the webhook. The HTTP client's error messages contain only the host and never the URL
+    /// path, which holds the secret.
     private func post(_ notice: Notice, to url: String, at: WallTime) async -> Attempt {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]

@@ -7,8 +7,9 @@ import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 
-/// Evaluates the configured rules before PostgreSQL has loaded them. An agent keeps its open connection after a reload, so a
-/// lockout would otherwise remain unnoticed until the next restart.
+/// Evaluates whether the configured pg_hba rules would admit the agent, without PostgreSQL having to load them. The
+/// agent keeps its open connection after a reload, so a lockout would otherwise remain unnoticed until the next
+/// restart.
 struct AgentAccess: Sendable {
     enum Verdict: Sendable { case allowed, denied, unknown }
 
@@ -24,7 +25,7 @@ struct AgentAccess: Sendable {
     private let hasPassword: Bool
     private let database: String
     private let tlsModes: [Bool]
-    /// The client addresses that PostgreSQL can see, or nil for a Unix socket.
+    /// The client addresses from which PostgreSQL would see the agent connect, or nil for a Unix socket.
     private let addresses: [IPAddress]?
 
     /// Fails if the agent does not write `pg_hba.conf`. `systemUser` is the account that runs the agent, if it is
@@ -55,11 +56,11 @@ struct AgentAccess: Sendable {
         let listensOnIPv6 = postgres.listenAddresses.contains { $0 == "*" || $0 == ":" || $0.isLetter }
         addresses = await HostResolver.addresses(of: host, by: SystemTime().now + .seconds(2))
             .filter { listensOnIPv6 || !$0.contains(":") }
-            // Linux uses this source address for the whole loopback network.
+            // Linux uses 127.0.0.1 as the source address for connections to any loopback address.
             .compactMap { IPAddress($0.hasPrefix("127.") ? "127.0.0.1" : $0) }
     }
 
-    /// The verdict, which is `unknown` unless it is the same for every address of the host.
+    /// Whether the rules admit the agent. The result is `unknown` unless it is the same for every address of the host.
     var verdict: Verdict {
         let verdicts = Set(
             addresses?.map { address in
@@ -74,7 +75,8 @@ struct AgentAccess: Sendable {
         return "postgresql.pg_hba does not admit the agent (user \"\(user)\", database \"\(database)\", from \(origin))"
     }
 
-    /// The local file takes precedence, so the dynamic configuration has no effect if the file has its own list.
+    /// Returns advice on which pg_hba rule to add and where. Pass `isLocal: true` if the local configuration file has
+    /// its own `pg_hba` list, which overrides the list in the dynamic configuration.
     func remedy(isLocal: Bool) -> String {
         // Only the method md5 accepts both kinds of password hash.
         let method = rules.contains { $0.contains("md5") } ? "md5" : "scram-sha-256"
@@ -110,7 +112,7 @@ struct AgentAccess: Sendable {
         return .denied
     }
 
-    // Each of these returns nil if only the server can decide.
+    // The following functions match one field of a pg_hba rule. They return nil if only PostgreSQL itself can decide.
 
     private static func matches(type: Substring, _ transport: Transport) -> Bool? {
         guard transport.address != nil else { return type == "local" }

@@ -81,7 +81,8 @@ struct ConfiguredCommand: Sendable {
         "umask", "unset", "until", "while",
     ]
 
-    /// False if only a shell in the data directory can resolve the first word.
+    /// Whether the first word names an executable that can be checked here. False for shell keywords, shell syntax and
+    /// relative paths, which only a shell running in the data directory can resolve.
     private var startsWithExecutable: Bool {
         guard let word = ParsedCommand(text)?.executable, !Self.shellWords.contains(word) else { return false }
         return word.allSatisfy { $0.isLetter || $0.isNumber || "/._-+".contains($0) }

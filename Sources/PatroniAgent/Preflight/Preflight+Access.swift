@@ -1,4 +1,5 @@
-// Checks that the agent can connect to PostgreSQL, and that the data directory and the node are still the member's.
+// Checks that the agent can connect to PostgreSQL, that Debian's cluster tools no longer own the data directory, and
+// that this node has not been removed from the cluster.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,7 +9,8 @@ import PatroniPostgres
 import PatroniSupport
 
 extension Preflight {
-    /// Checks the configured rules, and connects if PostgreSQL is running. Returns nil if neither gives a result.
+    /// Checks the configured pg_hba rules, and tries to connect if PostgreSQL is running. Returns nil if neither check
+    /// gives a result.
     func connectionFinding(isRunning: Bool) async -> Finding? {
         let name = "agent's connection"
         let access = await AgentAccess(postgres)

@@ -53,7 +53,8 @@ extension Preflight {
         return (findings + (await commandFindings(found)), manifest)
     }
 
-    /// The dynamic configuration can specify commands. If the DCS has none or is unreachable, the local copy applies.
+    /// Checks that the configured commands can be executed, including commands in the dynamic configuration. If the DCS
+    /// has no dynamic configuration or is unreachable, the locally saved copy is used.
     func commandFindings(_ cluster: Cluster?) async -> [Finding] {
         var current = configuration
         if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
@@ -92,7 +93,8 @@ extension Preflight {
         }
     }
 
-    /// When a Consul agent leaves its cluster, Consul invalidates the sessions that were created through it.
+    /// Warns if the Consul agent leaves its cluster when it is stopped. Consul then invalidates the sessions that were
+    /// created through that agent, which releases the leader lock.
     static func consulFinding(leaves: Bool) -> Finding {
         let name = "Consul's agent"
         guard leaves else { return .ok(name, "keeps its sessions when it is stopped") }
@@ -125,8 +127,8 @@ extension Preflight {
         return "answers, \(cluster.members.count) members, \(leader)"
     }
 
-    /// Every HA cycle needs a response within `retry_timeout`, and a primary that receives none is demoted within
-    /// `ttl`.
+    /// Evaluates the measured DCS response times. Every HA cycle needs a response within `retry_timeout`, and a primary
+    /// that receives none is demoted within `ttl`.
     static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> Finding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
@@ -146,19 +148,20 @@ extension Preflight {
         return .ok("store's speed", detail)
     }
 
-    /// Leases do not depend on synchronized clocks, but certificates, tokens and schedules do.
+    /// Evaluates the difference between this host's clock and the DCS clock. The leader lock does not depend on
+    /// synchronized clocks, but certificates, tokens and schedules do.
     static func clockFinding(_ difference: Duration) -> Finding {
         let distance = difference < .zero ? .zero - difference : difference
         let detail = "ours is \(distance.preciseDescription) \(difference < .zero ? "behind" : "ahead of") the store's"
-        // The DCS reports its time in whole seconds.
+        // Tolerate two seconds, because the DCS reports its time in whole seconds.
         if distance <= .seconds(2) { return .ok("clock", "agrees with the store's") }
         let remedy =
             "let something like chrony set it: certificates and tokens are refused, schedules come at wrong times"
         return Finding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
     }
 
-    /// Checks whether the cluster exists at another location, before a member bootstraps or takes over one that appears
-    /// empty. Returns nil if there is no conflict.
+    /// Checks whether the cluster's keys exist at another DCS location. This matters before a member bootstraps or
+    /// takes over a cluster that appears empty at the configured location. Returns nil if there is no conflict.
     private func clusterLocationFinding() async -> Finding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = OtherLocationScanner(local, time: time)

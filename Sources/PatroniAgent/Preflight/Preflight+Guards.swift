@@ -5,7 +5,8 @@ import PatroniPlatform
 import PatroniPostgres
 
 extension Preflight {
-    /// Checks the guards without starting them, because opening a watchdog device starts its countdown.
+    /// Checks the fencer and the watchdog device without starting them, because opening a watchdog device starts its
+    /// countdown.
     func guardFinding(_ search: PostmasterSearch) -> Finding {
         let fencerObstacle: String? =
             switch search {
@@ -18,7 +19,8 @@ extension Preflight {
             problem: LeaseGuards.problem(with: local.watchdog, configuration.cluster), fencerObstacle: fencerObstacle)
     }
 
-    /// `fencerObstacle` is the reason why the fencer could not terminate the running server.
+    /// Builds the finding about the fencer and the watchdog. `fencerObstacle` is the reason why the fencer could not
+    /// terminate the running PostgreSQL server.
     static func guardFinding(
         fencer: FencerMode, watchdog: WatchdogSettings.Mode, problem: WatchdogProblem?, fencerObstacle: String? = nil
     ) -> Finding {

@@ -62,7 +62,8 @@ extension Preflight {
         }
     }
 
-    /// The agent creates a missing data directory if it has write permission on the parent.
+    /// Checks a data directory that does not exist yet. The agent can create it if it has write permission on the
+    /// nearest existing parent.
     private func absentDirectoryFinding(_ path: FilePath) -> Finding {
         let parent = Self.nearestExisting(path)
         if SystemInfo.isWritable(parent) { return .ok("data directory", "\(path) will be made") }

@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 
-/// The checks are read-only. They modify no file, key or Kubernetes object.
+/// Runs the preflight checks for one member. The checks are read-only and modify no file, DCS key or Kubernetes object.
 struct Preflight: Sendable {
     let configuration: LayeredConfiguration
     /// The total timeout for the DCS checks.
@@ -45,8 +45,8 @@ struct Preflight: Sendable {
         return PreflightReport(findings: findings + ofDCS + (await etcdFindings()), manifest: manifest)
     }
 
-    /// The status that patroni-care reports for the etcd that `patroni init` has set up. It is never a failure, because
-    /// the DCS findings determine whether the member can start.
+    /// Returns the status of the etcd that `patroni init` has set up, as reported by the patroni-care maintenance
+    /// service. Problems are only warnings, because the DCS checks determine whether the member can start.
     private func etcdFindings() async -> [Finding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])

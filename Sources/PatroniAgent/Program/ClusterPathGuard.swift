@@ -1,4 +1,4 @@
-// A DCS wrapper that withholds an apparently empty cluster until it has verified that the cluster does not exist at
+// A DCS client wrapper that reports a cluster as empty only after verifying that the cluster's keys do not exist at
 // another location.
 
 import Logging
@@ -11,8 +11,8 @@ import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
 
-/// While the location of the cluster's keys is uncertain, the DCS appears unavailable to the agent. The agent therefore
-/// does not bootstrap, promote or become the leader, and replicas keep serving reads.
+/// Makes the DCS appear unavailable to the agent while it is uncertain where the cluster's keys are stored. During that
+/// time the agent does not bootstrap, promote or become the leader, and replicas keep serving reads.
 actor ClusterPathGuard: DCSClient {
     /// Inspects the data directory and the other possible locations of the cluster's keys.
     typealias Search = @Sendable () async -> (directory: DataDirectory, places: [AlternateLocation])
@@ -32,7 +32,8 @@ actor ClusterPathGuard: DCSClient {
     private var isSearching = false
     private var lastLogged: (text: String, at: Moment)?
 
-    /// `here` is the configured location, for use in messages.
+    /// Wraps the DCS client `inner`. `configuredLocation` describes the configured location of the cluster's keys, for
+    /// use in messages.
     init(
         _ inner: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource, logger: Logger,
         search: @escaping Search
@@ -61,7 +62,7 @@ actor ClusterPathGuard: DCSClient {
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         let cluster = try await inner.readCluster(by: deadline)
         if isLocationVerified || !ClusterLocation.needsCheck(cluster) { return cluster }
-        // The cache might lack keys that other members have written.
+        // Read again without the client's cache, which might lack keys that other members have written.
         return try await readLatestCluster(by: deadline)
     }
 

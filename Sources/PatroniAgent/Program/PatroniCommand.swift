@@ -138,8 +138,8 @@ package struct PatroniCommand: AsyncParsableCommand {
     private static func begin() async {
         // As PID 1 of a container, the process has to reap children and forward signals (HA-002).
         if SystemInfo.processID == 1 { exit(withError: ExitCode(await ContainerInit().run())) }
-        // These are not subcommands, because any other first argument is the name of a configuration file, as in
-        // Patroni.
+        // Dispatch `replay` and `preflight` manually instead of as ArgumentParser subcommands, because any other first
+        // argument is the name of a configuration file, as in Patroni.
         switch CommandLine.arguments.dropFirst().first {
         case "replay": ReplayCommand.main(ReplayCommand.ownArguments(after: 2))
         case "preflight": await PreflightCommand.main(PreflightCommand.ownArguments(after: 2))

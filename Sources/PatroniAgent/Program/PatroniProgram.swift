@@ -102,10 +102,12 @@ struct PatroniProgram: Sendable {
     }
 
     private static let dcsCloseTimeout: Duration = .seconds(5)
-    /// Terminating the previous callback can take ten seconds, and on_stop does not start until then.
+    /// How long the shutdown waits for callbacks. It allows for ten seconds to terminate a previous callback, because
+    /// on_stop does not start until that callback has ended.
     private static let callbackDrainTimeout: Duration = .seconds(20)
 
-    /// Logs certificate problems daily for as long as they persist, and within an hour of a change.
+    /// Checks the certificates every hour. A problem is logged when it first appears or changes, and again every day
+    /// for as long as it persists.
     private func warnOfCertificates(_ agent: Agent) async {
         let dcs = await agent.localConfiguration.dcs
         if let warning = await offPool({ EtcdCommonNameCheck.warning(dcs) }) { log.warning("\(warning)") }

@@ -7,8 +7,8 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Reports each phase, extends the timeout during startup and shutdown, and sends watchdog notifications while the HA
-/// loop is running.
+/// Reports the agent's phase to systemd, extends systemd's timeout during startup and shutdown, and sends systemd
+/// watchdog notifications while the HA loop is running.
 final class ServiceStatusReporter: Sendable {
     private let manager: ServiceManager
     private let time: any TimeSource
@@ -56,8 +56,8 @@ final class ServiceStatusReporter: Sendable {
                 manager.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")
             case .running, .reloading:
                 if manager.watchdogTimeout != nil, liveness.isCycling { manager.notify("WATCHDOG=1") }
-                // Report readiness again after a job, because a postmaster that an earlier agent started reports its
-                // own shutdown to systemd on behalf of this service.
+                // Send READY=1 again after each background job. If the job stopped a postmaster that the previous agent
+                // process had started, that postmaster has told systemd that this whole service is stopping.
                 if liveness.startedJobs != jobs, phase == .running { manager.notify("READY=1") }
             }
             jobs = liveness.startedJobs

@@ -1,4 +1,5 @@
-// Persists the lease in a small file in the data directory, for the next agent process of this member.
+// Saves the expiry of the leader lock in a small file in the data directory, so that it is still known after the agent
+// restarts.
 
 import PatroniClusterModel
 import PatroniHA

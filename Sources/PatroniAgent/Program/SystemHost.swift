@@ -69,7 +69,8 @@ struct SystemHost: AgentHost {
             by: deadline, time: time)
     }
 
-    /// If the disk does not respond, the cluster is assumed to have had other members.
+    /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
+    /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
         await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.othersFile(directory)) } ?? true
     }

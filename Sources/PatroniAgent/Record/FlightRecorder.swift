@@ -11,13 +11,13 @@ import Synchronization
 /// Writes state changes to a size-limited file next to the data directory, without blocking the HA loop.
 final class FlightRecorder: FlightRecording {
     private let file: RotatingLineFile
-    /// The tail of the previous run's record, kept until the HA loop requests it.
+    /// The last bytes of the flight record as it was before the agent restarted, kept until the HA loop requests them.
     private let previousRunBytes: Mutex<[UInt8]>
 
-    /// How many bytes of the previous run's record are read at startup.
+    /// How many bytes are read from the end of the existing flight record at startup.
     private static let previousRunByteLimit = 1 << 20
 
-    /// Reads the file once, which blocks.
+    /// Creates the recorder and reads the end of the existing flight record. This call blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
         let place = settings.isEnabled ? RotatingLineFile.Destination(path: settings.path, size: settings.size) : nil
         file = RotatingLineFile(place) { problem in

@@ -8,7 +8,8 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// The checks change nothing. They connect to ports, inspect files and run `postgres --version`.
+/// Validates a configuration against this host. The checks change nothing: they only connect to ports, inspect files
+/// and run `postgres --version`.
 struct ConfigurationCheck: Sendable {
     /// Whether ports in use are accepted, for a host on which the member is already running (CFG-293).
     var ignoresListenPorts = false
@@ -20,7 +21,7 @@ struct ConfigurationCheck: Sendable {
         let validation = Validation(tree)
         var complaints = validation.issues
         var check = self
-        // If the member is running, it occupies its own ports.
+        // Accept ports that are in use if this member is already running, because it occupies its own ports.
         if !ignoresListenPorts { check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: timeout) }
         for (requirement, path, value) in validation.hostRequirements {
             complaints += await check.verify(requirement).map { ValidationIssue(path: path, value: value, message: $0) }
@@ -53,7 +54,8 @@ struct ConfigurationCheck: Sendable {
         problem.map { ["didn't pass validation: \($0)"] } ?? []
     }
 
-    /// The host name must resolve even if ports in use are ignored.
+    /// Returns an error if the port is in use or a host name does not resolve. Host names must resolve even if ports in
+    /// use are ignored.
     private func listenError(hosts: [String], _ port: Int) -> String? {
         if hosts.count > 1, hosts.contains("*") { return "expecting '*' alone" }
         for host in hosts {
@@ -94,7 +96,8 @@ struct ConfigurationCheck: Sendable {
             if kind != .directory { return "is not a directory" }
             files = try FileReading.names(in: directory)
         } catch { return error.description }
-        // The root of an empty file system contains only such entries.
+        // Treat the directory as empty if it has only hidden files and `lost+found`, as the root of a new file system
+        // does.
         if files.allSatisfy({ $0.hasPrefix(".") || $0 == "lost+found" }) { return nil }
         guard let version = DataDirectoryVersion.read(directory) else {
             return "doesn't look like a valid data directory"

@@ -9,8 +9,8 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     /// Identifies the host, its current boot and the data directory. A restarted agent has the same origin as its
     /// predecessor, but a cloned or rebooted host has a different one.
     package var origin: String
-    /// Orders the agents that share a name, and the lowest value belongs to the original. It is initially the start
-    /// time of the process.
+    /// A timestamp that orders agents with the same member name. The agent with the lowest value is the original and
+    /// keeps the name. The value is initially the start time of the process.
     package var orderingTime: WallTime
 
     private enum CodingKeys: String, CodingKey { case id, origin, orderingTime = "since" }
@@ -21,11 +21,12 @@ package struct AgentInstance: Sendable, Hashable, Codable {
         self.orderingTime = orderingTime
     }
 
-    /// A total order, so that two agents agree on which of them is the original.
+    /// Whether this agent comes before `other`. The order is total, so two agents with the same member name agree on
+    /// which of them is the original.
     package func precedes(_ other: AgentInstance) -> Bool { (orderingTime, id) < (other.orderingTime, other.id) }
 
-    /// Orders this agent directly after a predecessor with the same origin, and anywhere after any other agent. The
-    /// order is therefore correct even if a clone's clock is behind.
+    /// Adjusts this agent's timestamp so that it sorts after `earlier`, even if the clock of a cloned host is behind.
+    /// If `earlier` is the previous agent process with the same origin, this agent sorts directly after it.
     package mutating func order(after earlier: AgentInstance) {
         let next = earlier.orderingTime + .microseconds(1)
         orderingTime = earlier.origin == origin ? next : max(orderingTime, next)

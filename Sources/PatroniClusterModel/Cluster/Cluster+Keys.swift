@@ -32,7 +32,8 @@ package enum ClusterKey {
     package static let timeline = "timeline"
     /// The plan of a major upgrade. Patroni does not have this key.
     package static let upgrade = "upgrade"
-    /// The ``TakeoverList`` of an asynchronous cluster. Patroni does not have this key.
+    /// The key that lists the replicas that can take over in a sealed failover with asynchronous replication
+    /// (``TakeoverList``). Patroni does not have this key.
     package static let successors = "successors"
 
     package static func member(_ name: MemberName) -> String { members + name.text }

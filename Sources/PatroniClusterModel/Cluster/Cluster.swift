@@ -84,8 +84,8 @@ package struct Cluster: Sendable, Hashable {
         }
     }
 
-    /// Copy-on-write storage with exactly one element. An HA cycle passes the cluster around dozens of times, and an
-    /// array is only copied when it is modified.
+    /// The cluster's keys, stored as the only element of an array to get copy-on-write behavior. An HA cycle passes the
+    /// cluster around dozens of times, and an array is copied only when it is modified.
     private var keys = [Keys()]
 
     package init() {}

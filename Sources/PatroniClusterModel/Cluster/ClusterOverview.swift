@@ -74,7 +74,7 @@ package struct ClusterOverview: Sendable, Hashable {
     }
 
     /// Returns the overview as JSON. The REST API passes `scope`, which becomes the last field (API-101). `withGuards`
-    /// is only for display.
+    /// adds each member's fencing mechanisms, and is used only for display.
     package func json(scope: String? = nil, withGuards: Bool = false) -> JSONObject {
         var out: JSONObject = ["members": .array(rows.map { .object($0.json(withGuards: withGuards)) })]
         if isPaused { out["pause"] = true }

@@ -1,4 +1,5 @@
-// Outcomes of DCS requests. There are always three, because a lost response is different from a rejection.
+// The outcomes of DCS requests. Each request can succeed, be rejected, or have an unknown outcome, because a lost
+// response is different from a rejection.
 
 /// The reason why a DCS request failed.
 package struct DCSError: Error, Sendable, Hashable, Codable, CustomStringConvertible {

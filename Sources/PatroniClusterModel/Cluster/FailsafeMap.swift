@@ -4,15 +4,15 @@ import PatroniSupport
 
 /// This member's view of the `failsafe` key, which maps member names to REST API addresses.
 ///
-/// A member outside the map cannot join the leader race (HA-092), and every member in the map is contacted (HA-213). A
-/// primary must therefore contact every member that the DCS *might* list, including those in a write whose outcome is
-/// unknown.
+/// Only members in the map can join the leader race (HA-092), and a primary that continues without the DCS needs the
+/// consent of all of them (HA-213). The primary must therefore contact every member that the DCS *might* list,
+/// including members from a write whose outcome is unknown.
 package struct FailsafeMap: Sendable, Hashable {
     /// The last value that was read from the DCS or successfully written to it.
     package private(set) var confirmedMembers: [MemberName: String] = [:]
     /// The values of writes whose outcome is unknown.
     private var unconfirmedWrites: [[MemberName: String]] = []
-    /// When each member's own key was last seen.
+    /// When the member key of each member was last seen in the DCS.
     private var lastSeen: [MemberName: Moment] = [:]
 
     package init(confirmedMembers: [MemberName: String] = [:]) { self.confirmedMembers = confirmedMembers }
@@ -38,8 +38,8 @@ package struct FailsafeMap: Sendable, Hashable {
         }
     }
 
-    /// Returns the members that `me` must contact. Returns nil if `me` is not in the confirmed map, in which case it
-    /// cannot use failsafe mode.
+    /// Returns the members whose consent `me` needs to continue without the DCS. Returns nil if `me` is not known to be
+    /// listed in the `failsafe` key, in which case it cannot use failsafe mode.
     package func peers(of me: MemberName) -> [MemberName: String]? {
         guard confirmedMembers[me] != nil else { return nil }
         var all = confirmedMembers
@@ -48,9 +48,9 @@ package struct FailsafeMap: Sendable, Hashable {
         return all
     }
 
-    /// Returns the map that the leader publishes: itself and all other members. A member whose key has disappeared
-    /// stays in the map for one `ttl`, because all keys are briefly missing after an outage and a member outside the
-    /// map can neither agree nor be promoted.
+    /// Returns the `failsafe` map that the leader publishes, which lists the leader and all other members. A member
+    /// whose member key has disappeared stays in the map for one `ttl`, because all member keys are briefly missing
+    /// after a DCS outage. A member outside the map can neither give its consent nor be promoted.
     package mutating func nextMap(
         _ members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
     ) -> [MemberName: String] {

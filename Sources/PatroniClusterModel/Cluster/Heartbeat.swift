@@ -1,37 +1,43 @@
-// The leader sends heartbeats to the standbys, which in return promise not to seal against it for a limited time.
+// The heartbeats of sealed failover. The leader sends them to the standbys, which in return promise not to take over
+// for a limited time.
 
 import PatroniSupport
 
-/// A failover that does not wait for the lease needs another protection against split-brain. A standby that receives a
-/// heartbeat promises not to seal against the leader for a limited time, and the leader suspends its PostgreSQL when
-/// too few promises remain (docs/safety.md).
+/// The timing of the heartbeats that prevent split-brain in a sealed failover, which does not wait for the leader lock
+/// to expire. A standby that receives a heartbeat promises not to take over for a limited time. The leader suspends its
+/// PostgreSQL when too few of these promises remain valid (docs/safety.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
-    /// The minimum duration of a promise, measured from the heartbeat's arrival. A ``TakeoverList`` can require more.
+    /// The minimum time, from the arrival of a heartbeat, for which a standby promises not to take over. A
+    /// ``TakeoverList`` can require a longer time.
     package static let promiseDuration: Duration = .seconds(2)
-    /// Writes are suspended this long before the promises expire, to allow for clock drift and signal delivery.
+    /// The leader suspends writes this long before its standbys' promises not to take over expire, to allow for clock
+    /// drift and signal delivery.
     package static let suspensionMargin: Duration = .milliseconds(300)
-    /// With asynchronous replication, the fencer terminates a primary this long before the promises expire, unless its
-    /// agent has suspended it.
+    /// With asynchronous replication, the fencer terminates a primary this long before its standbys' promises not to
+    /// take over expire, unless the agent has already suspended the primary.
     package static let fencingMargin: Duration = .milliseconds(100)
 }
 
 /// A member's response to a heartbeat.
 package enum HeartbeatResponse: Sendable, Hashable {
     case promised(Duration)
-    /// The member has sealed against this leader, and waits for a newer list.
+    /// The member has stopped receiving WAL from this leader for a sealed failover, and waits for a newer version of
+    /// the takeover list.
     case sealed
     /// The member has seen a different leader.
     case refused
-    /// The request was not processed, for example because access was denied. This is no evidence of another leader.
+    /// The heartbeat was not processed, for example because access was denied. This does not indicate that there is
+    /// another leader.
     case failed(String)
 }
 
-/// The sealing status in a member key. Its presence shows that the member supports sealed failover.
+/// The sealed failover status in a member key. Its presence shows that the member supports sealed failover.
 package struct SealingStatus: Sendable, Hashable, Codable {
     /// The leader, if this member can reach neither its agent nor its PostgreSQL.
     package var unreachableLeader: MemberName?
-    /// The stamp of the list on which this member has sealed. Its LSN does not change after that.
+    /// The version of the takeover list on which this member has sealed (stopped receiving WAL from the leader). The
+    /// member's LSN does not change after that.
     package var sealedVersion: KeyVersion?
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
@@ -59,16 +65,18 @@ package struct SealingStatus: Sendable, Hashable, Codable {
 }
 
 extension Member {
-    /// Whether the member has sealed on `version` and published its LSN. Without an LSN, its PostgreSQL is unresponsive
-    /// and might have more WAL than this member.
+    /// Whether the member has sealed (stopped receiving WAL from the leader) on this version of the takeover list, and
+    /// has published its LSN. If the LSN is missing, the member's PostgreSQL is unresponsive and might have more WAL
+    /// than the local server.
     package func hasSealed(on version: KeyVersion?) -> Bool {
         version != nil && sealing?.sealedVersion == version && position != nil
     }
 }
 
 extension Cluster {
-    /// Returns `/sync` reduced to `me`, which is taking over, and the standbys that have sealed on it. An unsealed
-    /// standby might still receive WAL that no other member has, on a timeline with the same ID as the new one.
+    /// Returns `/sync` reduced to `me`, which is taking over, and the standbys that have sealed (stopped receiving WAL
+    /// from the old leader). The other standbys are removed, because they might still receive WAL that no other member
+    /// has, on a timeline with the same ID as the new timeline.
     package func sealedSyncState(including me: MemberName) -> SyncState {
         var sealed = sync
         sealed.standbys.removeAll { name in

@@ -86,7 +86,7 @@ package struct Timeline: Sendable, Hashable, Comparable, Codable, CustomStringCo
 }
 
 extension ByteCount {
-    /// `0 B`, `1.2 MB`, `36 GB`.
+    /// The size with a unit, such as `0 B`, `1.2 MB` or `36 GB`.
     package var humanReadable: String {
         var (number, unit) = (Double(bytes), 0)
         let units = ["B", "kB", "MB", "GB", "TB"]

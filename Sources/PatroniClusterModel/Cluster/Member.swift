@@ -37,7 +37,8 @@ package struct Member: Sendable, Hashable, Codable {
     package var sealing: SealingStatus?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
-    /// Another agent process with the same name, which has found this key.
+    /// Another agent process that uses the same member name. That process adds itself to this key to report the
+    /// conflict.
     package var conflictingInstance: AgentInstance?
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
     package var upgradeProtocolVersion: Int?

@@ -81,7 +81,7 @@ extension MemberName {
     /// The truncated, lowercase name, for sets that must compare names as PostgreSQL does.
     package var normalized: String { isLowerCase ? applicationName : applicationName.lowercased() }
 
-    /// Whether the name is ASCII without uppercase letters. This is a fast path for a comparison that runs every
-    /// second, and it applies to nearly all names.
+    /// Whether the name is ASCII without uppercase letters, as nearly all names are. Such a name needs no case
+    /// conversion, which speeds up a comparison that runs every second.
     package var isLowerCase: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
 }

@@ -6,8 +6,8 @@ import PatroniSupport
 /// The expected or actual identity of a member. A missing field matches anything, because Patroni and older builds send
 /// fewer fields.
 package struct PeerIdentity: Sendable, Hashable {
-    /// The header in which a request names its recipient. A response that includes it confirms that the recipient was
-    /// checked.
+    /// The HTTP header in which a request names its intended recipient. If the response includes this header too, the
+    /// recipient has checked that the request was meant for it.
     package static let recipientHeader = "patroni-recipient"
 
     // The scope and name are percent-encoded, as in the header.
@@ -55,8 +55,8 @@ package struct PeerIdentity: Sendable, Hashable {
         return peer
     }
 
-    /// This identity without system identifiers. The groups of a Citus cluster share their scope, but each has its own
-    /// system identifier.
+    /// This identity without system identifiers, so that it matches a member of any Citus group. The groups of a Citus
+    /// cluster share their scope, but each group has its own system identifier.
     package var inAnyGroup: PeerIdentity {
         var identity = self
         identity.systemIdentifiers = []

@@ -45,7 +45,7 @@ package struct SyncState: Sendable, Hashable, Codable {
         }
         leader = MemberName(name)
         let number = parsed["quorum"]
-        // The quorum is clamped so that the rules can add to it without overflow.
+        // Clamp the quorum to 32 bits, so that arithmetic on it in the rules cannot overflow.
         quorum = Int(Int32(clamping: number?.int ?? number?.string.flatMap { Int64($0) } ?? 0))
         standbys = (parsed["sync_standby"]?.string ?? "").split(separator: ",").map { MemberName(String($0)) }
     }

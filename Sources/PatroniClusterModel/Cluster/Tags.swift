@@ -73,8 +73,8 @@ package struct Tags: Sendable, Hashable, Codable {
 
     private static let builtin: Set<String> = ["clonefrom", "nofailover", "noloadbalance", "nosync", "nostream"]
 
-    /// The tags to publish. Built-in tags that are false are omitted unless the corresponding priority tag is set
-    /// (CFG-202).
+    /// The tags to publish in the member key. Built-in tags that are false are omitted, except for `nofailover` and
+    /// `nosync` if `failover_priority` or `sync_priority` is also set (CFG-202).
     package var published: JSONObject {
         JSONObject(
             values.pairs.filter { pair in

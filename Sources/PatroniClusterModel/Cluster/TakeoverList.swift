@@ -2,8 +2,9 @@
 
 import PatroniSupport
 
-/// With synchronous replication, the list is `/sync`. With asynchronous replication, `/sync` must stay empty for
-/// Patroni and its tools, so the list is the `successors` key. Any one successor can take over, so its quorum is zero.
+/// The standbys that can take over from an unreachable leader in a sealed failover. With synchronous replication, the
+/// list is `/sync`. With asynchronous replication it is the `successors` key, because `/sync` must stay empty for
+/// Patroni and its tools. Any one standby in `successors` can take over, so the quorum of that list is zero.
 package struct TakeoverList: Sendable, Hashable, Codable {
     package enum Key: String, Sendable, Hashable, Codable {
         case sync
@@ -13,10 +14,12 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package let key: Key
     package let leader: MemberName?
     package let standbys: [MemberName]
-    /// A takeover needs one seal more than this.
+    /// A takeover requires `quorum + 1` standbys to have sealed, that is, to have stopped receiving WAL from the
+    /// leader.
     package let quorum: Int
-    /// The minimum time between a heartbeat and a seal on this version. It is stored in the list, so that the leader
-    /// and the standbys use the same value even if their settings differ.
+    /// How long a standby must wait after the last heartbeat before it can start a sealed failover on this list
+    /// version. The value is stored in the list, so that the leader and the standbys use the same timeout even if their
+    /// settings differ.
     package let silenceTimeout: Duration
     package var version: KeyVersion?
 
@@ -39,8 +42,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }
     package func hasStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
 
-    /// The version as used in heartbeats and seals. Two keys can have equal versions, so the stamp for `successors`
-    /// includes the key name.
+    /// The list's version as used in heartbeats and seals. For the `successors` key it includes the key name, because
+    /// `/sync` and `successors` can have equal versions.
     package var qualifiedVersion: KeyVersion? { key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") } }
 
     package func with(_ version: KeyVersion?) -> TakeoverList {
@@ -75,19 +78,21 @@ extension TakeoverList {
 }
 
 extension ClusterSettings {
-    /// The list that sealed failover uses outside maintenance mode, or nil if standbys wait for the lease to expire.
+    /// The DCS key that lists the standbys for a sealed failover outside maintenance mode. It is nil if sealed failover
+    /// is not used, so that standbys wait for the leader lock to expire.
     package var takeoverKey: TakeoverList.Key? {
         guard allowsSealedFailover, !isStandbyCluster else { return nil }
         return isSynchronous ? .sync : allowsAsyncSealedFailover ? .successors : nil
     }
 
-    /// How long the leader must be unreachable before standbys seal. The default is longer with asynchronous
-    /// replication, because a failover then loses the latest commits.
+    /// How long the leader must be unreachable before the standbys start a sealed failover. The default is longer with
+    /// asynchronous replication, because a failover then loses the latest commits.
     package var takeoverSilence: Duration {
         sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promiseDuration)
     }
 
-    /// How long a standby promises not to seal after a heartbeat. The `successors` key stores its own timeout.
+    /// How long a standby promises not to take over after it receives a heartbeat. With asynchronous replication this
+    /// is only the minimum, because the `successors` key stores its own timeout.
     package var heartbeatPromiseDuration: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration }
 }
 

@@ -36,8 +36,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     /// The timeline the cluster is on now (DCS-041).
     package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
 
-    /// Adds a placeholder row if timeline numbers were skipped, because readers assume that the current timeline
-    /// directly follows the last row.
+    /// Adds a placeholder row if timeline IDs were skipped, because readers of the `history` key assume that the
+    /// current timeline ID is one more than the ID in the last row.
     package mutating func fillGap(upTo timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)

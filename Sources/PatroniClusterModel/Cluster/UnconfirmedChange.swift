@@ -2,8 +2,8 @@
 
 import PatroniSupport
 
-/// A pending change. It is stored inside the `config` key, so that every DCS writes it atomically with the changed
-/// settings. Members that run Patroni ignore the unknown field.
+/// A change to the dynamic configuration that is waiting for confirmation. It is stored inside the `config` key, so
+/// that every DCS writes it atomically with the changed settings. Members that run Patroni ignore the unknown field.
 package struct UnconfirmedChange: Sendable, Hashable {
     package static let key = "unconfirmed_change"
 
@@ -30,7 +30,8 @@ package struct UnconfirmedChange: Sendable, Hashable {
         settingChanges = Self.difference(.object(old), .object(new), at: [])
     }
 
-    /// Compares individual values, so that a rollback preserves later changes to other values.
+    /// Returns the individual settings that differ between `old` and `new`. Recording each setting separately lets a
+    /// rollback preserve later changes to other settings.
     private static func difference(_ old: JSON?, _ new: JSON?, at path: [String]) -> [SettingChange] {
         if old == new { return [] }
         guard old.isMapping, new.isMapping else { return [SettingChange(path: path, before: old, after: new)] }
@@ -41,8 +42,8 @@ package struct UnconfirmedChange: Sendable, Hashable {
 }
 
 extension JSON? {
-    /// Whether the value is compared key by key. An empty object is a single value, and a missing value can become an
-    /// object.
+    /// Whether the value is compared key by key. This is true for a non-empty object, and for a missing value, which
+    /// can become an object. An empty object is compared as a single value.
     fileprivate var isMapping: Bool {
         guard let self else { return true }
         return self.object?.isEmpty == false
@@ -95,7 +96,7 @@ extension UnconfirmedChange {
     package struct Rollback: Sendable, Hashable {
         package var values: JSONObject
         package var undone: [SettingChange] = []
-        /// The settings that have been changed again since. Their newer values are kept.
+        /// The settings that were not rolled back, because they were changed again after the unconfirmed change.
         package var kept: [SettingChange] = []
 
         /// A summary for the agent's log and for the operator who made the change.

@@ -2,16 +2,17 @@
 
 import PatroniSupport
 
-/// One line of the stream. A stream without ``end`` was interrupted.
+/// One line of the stream of lost transactions. A stream that does not finish with ``end`` was interrupted.
 package enum LossEvent: Sendable, Hashable {
     /// Statements that a session must execute before it replays transactions.
     case setup([String])
     /// The statements of this transaction follow as separate events.
     case begin(LostTransaction)
-    /// Contains no control characters except tabs, which mark the line breaks for display.
+    /// One SQL statement of the current transaction. It contains no control characters except tabs, which mark the line
+    /// breaks for display.
     case statement(String)
     case commit
-    /// Some lost data is missing from the stream, for the given reason.
+    /// Some of the lost changes are missing from the stream, for the given reason.
     case gap(String)
     /// The decoder is still working.
     case progress

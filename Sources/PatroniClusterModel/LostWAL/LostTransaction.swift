@@ -7,9 +7,11 @@ package struct LostTransaction: Sendable, Hashable {
     package var transactionID: UInt32
     package var committedAt: WallTime
     package var database = ""
-    /// Why the statements must not be executed. Empty if they are exact.
+    /// The reasons why the decoded statements must not be executed. The list is empty if they reproduce the transaction
+    /// exactly.
     package var reasonsNotToExecute: [String] = []
-    /// Statements that must run first, in the same transaction. They fail if a table definition has changed.
+    /// SQL statements that must run first, in the same transaction. They fail if a table definition has changed since
+    /// the transaction was committed.
     package var schemaChecks: [String] = []
     /// The transaction's SQL, with one statement or comment per element.
     package var statements: [String] = []
@@ -35,7 +37,8 @@ package struct LostTransaction: Sendable, Hashable {
         return out
     }
 
-    /// Parses a transaction. It is exact only if the JSON states so, and JSON from earlier versions never does.
+    /// Parses a transaction. Its statements count as an exact reproduction only if the JSON field `exact` is true,
+    /// which is never the case in JSON from earlier versions.
     package init?(json: JSON) {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
             let at = json["committed"]?.wallTime
@@ -52,11 +55,11 @@ package struct LostTransaction: Sendable, Hashable {
     }
 }
 
-/// The lost transactions in one diverged WAL tail.
+/// The lost transactions in the WAL that one member discarded after it diverged from the leader.
 package struct LostChanges: Sendable, Hashable {
     package var divergedWAL: DivergedWAL
     package var transactions: [LostTransaction]
-    /// Why the transactions are incomplete.
+    /// Why the list of transactions is incomplete, or nil if it is complete.
     package var problem: String?
 
     package init(_ divergedWAL: DivergedWAL, _ transactions: [LostTransaction], problem: String?) {
@@ -77,8 +80,9 @@ package struct LostChanges: Sendable, Hashable {
     }
 }
 
-/// Builds ``LostChanges`` for clients that execute each transaction separately and ignore `exact`. An exact transaction
-/// therefore includes its session setup, and any other transaction consists only of comments.
+/// Builds ``LostChanges`` for clients that execute each transaction separately and ignore the `exact` field. A
+/// transaction that was decoded exactly therefore includes its session setup statements. Any other transaction consists
+/// only of SQL comments, so that executing it has no effect.
 package struct LostChangesCollector {
     package private(set) var changes: LostChanges
     private var setup: [String] = []
@@ -107,10 +111,12 @@ package struct LostChangesCollector {
         }
     }
 
-    /// The size of the setup statements, which every exact transaction repeats.
+    /// The total size in bytes of the session setup statements, which are repeated in every transaction that was
+    /// decoded exactly.
     package var setupOverheadBytes: Int { changes.transactions.count * setup.reduce(0) { $0 + $1.utf8.count } }
 
-    /// - Parameter interruption: The problem to report if the events stopped before their end.
+    /// Returns the collected transactions. `interruption` is the problem to report if the event stream stopped before
+    /// its `end` event.
     package func finish(interruption: String) -> LostChanges {
         var all = problems + (hasEnded ? [] : [interruption])
         if !changes.transactions.allSatisfy(\.isExact) { all.append("some transactions are shown as comments") }

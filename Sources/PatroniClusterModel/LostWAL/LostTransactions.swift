@@ -1,9 +1,9 @@
-// Describes transactions that a member committed but the cluster does not have, for each diverged WAL tail that was
-// discarded.
+// Describes transactions that a member committed but the cluster does not have, because the member's WAL diverged and
+// was discarded.
 
 import PatroniSupport
 
-/// The tail of a member's WAL, starting where the leader's history diverged from it.
+/// The part of a member's WAL that the leader never had. It starts at the point where the two histories diverged.
 package struct DivergedWAL: Sendable, Hashable {
     package var member: MemberName
     /// When the WAL was discarded.
@@ -15,7 +15,7 @@ package struct DivergedWAL: Sendable, Hashable {
     package var timelines: [Timeline] = []
     /// The last timeline that the member and the leader have in common.
     package var commonTimeline: Timeline
-    /// The LSN at which the leader's history diverges from that timeline.
+    /// The LSN at which the leader's history diverges from the last common timeline.
     package var forkLSN: LSN
     /// The end of this member's WAL, or nil if it could not be read.
     package var endLSN: LSN?
@@ -23,8 +23,8 @@ package struct DivergedWAL: Sendable, Hashable {
     package var loss: LossSummary?
     /// The directory with the preserved WAL, or nil if none was preserved.
     package var directory: String?
-    /// The start of the preserved WAL. It precedes the fork far enough to include the transactions that were open
-    /// there.
+    /// The start of the preserved WAL. It is far enough before the divergence point to include the transactions that
+    /// were open at that point.
     package var preservedStartLSN: LSN?
     /// Messages about WAL that could not be read or preserved.
     package var problems: [String] = []
@@ -32,8 +32,8 @@ package struct DivergedWAL: Sendable, Hashable {
     package var hasTableNames = true
     /// Whether this record was saved to disk.
     package var isPersisted = true
-    /// Whether all WAL from the fork to its known end was read. It is nil in records from earlier versions, which did
-    /// not check.
+    /// Whether all WAL from the divergence point to its known end was read. The value is nil in records from earlier
+    /// versions, which did not check this.
     package var isReadToEnd: Bool?
     /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
     package var isClone = false
@@ -42,10 +42,10 @@ package struct DivergedWAL: Sendable, Hashable {
         (self.member, self.discardedAt, self.commonTimeline, self.forkLSN) = (member, discardedAt, commonTimeline, forkLSN)
     }
 
-    /// Identifies the tail among those of its member.
+    /// Identifies this record among the member's records of diverged WAL.
     package var id: String { "\(commonTimeline.rawValue)-\(forkLSN.rawValue)-\(discardedAt.microseconds)" }
 
-    /// Whether both records describe the same WAL tail.
+    /// Whether both records describe the same diverged WAL.
     package func isSame(as other: DivergedWAL) -> Bool {
         (systemIdentifier, commonTimeline, forkLSN) == (other.systemIdentifier, other.commonTimeline, other.forkLSN)
     }
@@ -76,15 +76,15 @@ package struct LostRows: Sendable, Hashable {
     package var inserted = 0
     package var updated = 0
     package var deleted = 0
-    /// Any change to the table as a whole.
+    /// What a lost transaction did to the table as a whole, such as creating or truncating it.
     package var tableEvent: TableEvent?
 
     package enum TableEvent: String, Sendable, Hashable {
         /// The table was created by a lost transaction, so it is lost too.
         case created = "made"
         case truncated
-        /// The table's file was removed by a transaction that also created files: by TRUNCATE, by a rewrite such as
-        /// VACUUM FULL, or by DROP.
+        /// A transaction removed the table's file and also created new files. The cause can be TRUNCATE, a rewrite such
+        /// as VACUUM FULL, or DROP.
         case replaced
         /// A lost transaction dropped the table, so the cluster still has it.
         case dropped

@@ -1,6 +1,7 @@
 // Describes why a running PostgreSQL rejects the agent's connection, and how an operator can fix it.
 
-/// A rejected connection. It proves that the server is alive, and connected clients are still being served.
+/// A running PostgreSQL's rejection of the agent's connection. The rejection proves that the server is alive and still
+/// serves clients that are already connected.
 package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Cause: String, Sendable, Hashable, Codable {
         /// No `pg_hba.conf` entry allows the agent's connection.

@@ -31,7 +31,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var isReceivingWAL: Bool
     /// The system identifier, or nil if the member did not report it.
     package var systemIdentifier: SystemIdentifier?
-    /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
+    /// The primary that this peer has agreed to let continue without the DCS in failsafe mode. Patroni and older builds
+    /// do not report this field.
     package var failsafeLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {

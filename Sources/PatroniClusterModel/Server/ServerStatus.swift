@@ -46,8 +46,8 @@ package struct ControlData: Sendable, Hashable, Codable {
 }
 
 extension ControlData {
-    /// The newer of the two timelines. A promotion changes the minimum recovery timeline immediately, but the
-    /// checkpoint's timeline only at the next checkpoint.
+    /// The newer of the checkpoint's timeline and the minimum recovery timeline. A promotion changes the minimum
+    /// recovery timeline immediately, but the checkpoint's timeline only at the next checkpoint.
     package var newestTimeline: Timeline? { [timeline, minimumRecoveryTimeline].compactMap { $0 }.max() }
 }
 
@@ -106,7 +106,7 @@ package struct RunningServer: Sendable, Hashable, Codable {
     /// The version in the format of `server_version_num`, such as 150018.
     package var version: Int
     package var postmasterStart: WallTime?
-    /// Set if PostgreSQL rejects the agent's connection. The other values then come from other sources.
+    /// Set if PostgreSQL rejects the agent's connection. The other properties then do not come from the status query.
     package var loginRefusal: LoginRefusal?
 
     private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, loginRefusal = "refusal" }
@@ -144,8 +144,9 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var replayedTimestamp: WallTime?
     /// The latest upstream LSN that was reported to the WAL receiver.
     package var latestUpstreamEnd: LSN?
-    /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. After a restart PostgreSQL reports no received LSN
-    /// until it has replayed this WAL, although it has already confirmed it to the primary.
+    /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. It is needed because after a restart PostgreSQL
+    /// reports no received LSN until it has replayed this WAL, although the replica has already confirmed this WAL to
+    /// the primary.
     package var endOfLocalWAL: LSN?
 
     private enum CodingKeys: String, CodingKey {

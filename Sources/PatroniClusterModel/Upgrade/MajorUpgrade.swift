@@ -2,9 +2,11 @@
 
 import PatroniSupport
 
-/// Any primary can restart the upgrade until the new database is opened, because the old data stays intact until then.
-/// Every write is conditional on the previous value, so only one of two members that both act as the leader can
-/// proceed.
+/// The plan and progress of a major upgrade, as stored in the `upgrade` key.
+///
+/// Until the new database replaces the old one (step ``Step/open``), any primary can restart the upgrade, because the
+/// old data is still intact. Every write of the key is conditional on its previous value, so only one of two members
+/// that both act as the leader can proceed.
 ///
 /// The key remains after the upgrade, so that a member that was absent can find out why its database no longer belongs
 /// to the cluster.
@@ -36,13 +38,14 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var leader: MemberName?
     /// The number of times that the upgrade has been started.
     package var attempts = 0
-    /// The system identifier of the old database. Both identifiers are set when the new database is opened.
+    /// The system identifier of the old database. It is set together with `newIdentifier` when the new database
+    /// replaces the old one.
     package var oldIdentifier: SystemIdentifier?
     package var newIdentifier: SystemIdentifier?
     /// The last timeline of the old cluster. It is nil if an earlier release performed the upgrade, in which case the
     /// new cluster starts on timeline 1.
     package var oldTimeline: Timeline?
-    /// Why the upgrade has failed, or why the step ``Step/open`` is not making progress.
+    /// Why the upgrade has failed, or why the new version does not start in the step ``Step/open``.
     package var problem: String?
     /// What the operator has to do after the upgrade.
     package var advice: [String]?
@@ -51,8 +54,8 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
     }
 
-    /// The protocol version that agents publish in their member keys. Version 1 agents publish none, convert without a
-    /// rehearsal, and delete their old data immediately.
+    /// The version of the upgrade protocol, which agents publish in their member keys. Agents with protocol version 1
+    /// publish no version, run pg_upgrade without a rehearsal, and delete their old data immediately.
     package static let protocolVersion = 2
 
     /// The upgrade fails after this many interruptions, because another attempt is unlikely to succeed.
@@ -117,7 +120,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         return next
     }
 
-    /// Returns the plan with a problem recorded but the same step, because that step cannot be rolled back.
+    /// Returns the plan with `why` recorded as its problem. The step stays the same, because it cannot be rolled back.
     package func stalled(_ why: String) -> MajorUpgrade {
         var next = self
         next.problem = why
@@ -158,11 +161,11 @@ extension MajorUpgrade {
         return step == .open || step == .analyze ? own == newIdentifier ? .analyze : .nothing : .nothing
     }
 
-    /// What to do with a converted database that was not opened before the agent exited.
+    /// What to do with a database that pg_upgrade converted but that was not activated before the agent exited.
     package enum LeftoverAction: Sendable, Hashable {
-        /// Open it, because the DCS shows that it belongs to the cluster.
+        /// Activate the converted database, because the DCS shows that it belongs to the cluster.
         case open
-        /// Remove it, because the old database is still the cluster's.
+        /// Remove the converted database, because the old database still belongs to the cluster.
         case remove
     }
 
@@ -214,8 +217,8 @@ extension Cluster {
             "the agent on \(names.joinedAsList("and")) is too old for a safe upgrade. Install this release there and restart it"
     }
 
-    /// The system identifier of the cluster's database. Once an upgrade has opened the new database, its identifier
-    /// applies even before `initialize` is updated.
+    /// The system identifier of the cluster's database. Once a major upgrade has replaced the old database, this is the
+    /// new database's identifier, even before the `initialize` key is updated.
     package var systemIdentifier: SystemIdentifier? {
         if let upgrade, upgrade.isCommitted, upgrade.oldIdentifier == initialize.identifier { return upgrade.newIdentifier }
         return initialize.identifier
@@ -223,7 +226,8 @@ extension Cluster {
 }
 
 extension TimelineHistory.Row {
-    /// This text is stored in history files and in the DCS, so it must never change.
+    /// The reason that is recorded for a timeline that ended with a major upgrade. It is stored in history files and in
+    /// the DCS, so it must never change.
     private static let upgradeReason = "major upgrade to PostgreSQL "
 
     package init(endOf timeline: Timeline, at switchpoint: LSN, byUpgradeTo version: Int) {

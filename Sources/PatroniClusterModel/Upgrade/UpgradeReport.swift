@@ -28,7 +28,8 @@ package struct UpgradeRequest: Sendable, Hashable {
     /// The directory of the new binaries on all members, or nil if each member locates them itself.
     package var binDirectory: String?
 
-    /// A rehearsal restores the schema twice, which takes long if it is large.
+    /// The timeout for rehearsing the upgrade. It is long because a rehearsal restores the schema twice, which is slow
+    /// for a large schema.
     package static let rehearsalTimeout: Duration = .seconds(3600)
 
     package init(version: Int, binDirectory: String? = nil) {
@@ -59,7 +60,8 @@ package struct UpgradeReport: Sendable, Hashable {
 
     /// The `application_name` of each client that streams from this member.
     package var replicationClientNames: [String] = []
-    /// Whether a replica has room to keep the old cluster while it clones the new one. It is nil on the primary.
+    /// Whether a replica has enough disk space to keep the old cluster while it clones the new one. The value is nil on
+    /// the primary.
     package var hasSpaceForBothClusters: Bool?
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }

@@ -40,7 +40,7 @@ package struct DynamicSettings: Sendable, Hashable {
     }
 
     private mutating func readTimings(_ reader: SettingsReader) {
-        // The limit, 68 years, exists only to prevent overflow.
+        // The timings are capped at 68 years only to prevent integer overflow.
         let limit = Int(Int32.max)
         var loopWait = min(limit, readClamped(reader, "loop_wait", minimum: 1))
         var retryTimeout = min(limit, readClamped(reader, "retry_timeout", minimum: 3))

@@ -7,7 +7,7 @@ import PatroniSupport
 /// A PostgreSQL parameter that the agent controls, with its default and its allowed values.
 package struct ControlledParameter: Sendable {
     enum Rule: Sendable {
-        /// Only the agent sets it.
+        /// Only the agent sets this parameter. Any value in the dynamic configuration is rejected.
         case agentOnly
         case oneOf([String])
         case boolean

@@ -4,19 +4,20 @@ import PatroniHA
 import PatroniSupport
 
 extension DynamicSettings {
-    /// Returns the errors that prevent `values` from replacing `old`. Errors that `old` also has are ignored, because
-    /// otherwise they could not be corrected one at a time.
+    /// Returns the errors that prevent the dynamic configuration `values` from replacing `old`. Errors that already
+    /// exist in `old` are ignored, so that an administrator can correct them one at a time.
     package static func problems(_ values: JSONObject, replacing old: JSONObject) -> [String] {
         newFindings(problems, values, old)
     }
 
-    /// Returns new warnings about `values`, such as corrected values and unknown names.
+    /// Returns the warnings that apply to `values` but not to `old`, such as warnings about corrected values and
+    /// unknown names.
     package static func newWarnings(_ values: JSONObject, replacing old: JSONObject) -> [String] {
         newFindings(allWarnings, values, old)
     }
 
-    /// Returns all warnings about `values`. Those that `patroni --validate-config` reports for `bootstrap.dcs` come
-    /// last, and only for settings without another warning.
+    /// Returns all warnings about the dynamic configuration `values`. The `patroni --validate-config` checks for
+    /// `bootstrap.dcs` also run. Their findings are appended last, and only for settings that have no other warning.
     private static func allWarnings(_ values: JSONObject) -> [String] {
         let found =
             ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values) + slotWarnings(values)
@@ -28,8 +29,8 @@ extension DynamicSettings {
             }.map(\.description)
     }
 
-    /// Warns about slot definitions for which no slot would be created. Otherwise only the members' logs would show
-    /// this.
+    /// Warns about permanent slot definitions that are invalid and would create no slot. Without this warning, the
+    /// mistake would appear only in the members' logs.
     private static func slotWarnings(_ values: JSONObject) -> [String] {
         (values["slots"]?.object ?? [:]).pairs.compactMap { name, value in
             if PermanentSlots.kind(value) != nil { return nil }

@@ -21,8 +21,8 @@ package struct EffectiveConfiguration: Sendable, Equatable {
         readLocalRewindSettings(LegacyForms.rewritten(local))
     }
 
-    /// These settings are in the `postgresql` section, where the local file overrides the dynamic configuration
-    /// (CFG-016).
+    /// Applies the local values of the pg_rewind settings. They belong to the `postgresql` section, in which the local
+    /// file overrides the dynamic configuration (CFG-016).
     private mutating func readLocalRewindSettings(_ local: JSONObject) {
         func flag(_ key: String) -> Bool? { local.value("postgresql.\(key)").flatMap(Tags.parseBoolean) }
         cluster.usePgRewind = flag("use_pg_rewind") ?? cluster.usePgRewind

@@ -5,8 +5,8 @@ import PatroniSupport
 import SystemPackage
 
 extension PostgresSettings {
-    /// `local` and `dynamic` are complete configuration trees. Local values are already validated. A dynamic value of
-    /// the wrong type is ignored.
+    /// Reads the `postgresql` sections of the complete `local` and `dynamic` configurations and merges them. The local
+    /// values must already be validated. A dynamic value of the wrong type is ignored.
     init(local: JSONObject, dynamic: JSONObject, at listenSettings: PathContext?) throws(ConfigurationError) {
         let localSection = local["postgresql"]?.object ?? JSONObject()
         let dynamicSection = Self.usableSection(dynamic)
@@ -92,8 +92,9 @@ extension PostgresSettings {
         return result
     }
 
-    /// Returns the address that local clients use if none is configured: `localhost` for a wildcard, otherwise a
-    /// loopback host in the list, otherwise the first host (CFG-087).
+    /// Returns the address to use if `connect_address` is not set (CFG-087). If PostgreSQL listens on all addresses,
+    /// the host is `localhost`. Otherwise it is a loopback host from `listen`, or the first host if there is no
+    /// loopback host.
     private static func defaultConnectAddress(_ listen: Endpoint) -> Endpoint {
         let hosts = listen.host.split(separator: ",").map { $0.trimmed }
         let wildcards: Set<String> = ["", "*", "0.0.0.0", "::"]

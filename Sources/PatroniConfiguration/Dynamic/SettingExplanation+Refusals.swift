@@ -6,12 +6,12 @@ import PatroniSupport
 extension SettingExplanation {
     /// The problems with the values of one Patroni setting, each as a sentence.
     struct ValueProblems {
-        /// Set if the local file is invalid. The whole file is rejected, and the member keeps its previous
-        /// configuration.
+        /// The explanation to show if the value in the local file is invalid. In that case the member rejects the whole
+        /// file and keeps its previous configuration.
         private(set) var fileRejection: String?
-        /// Set if the dynamic value is ignored and the default applies.
+        /// The explanation to show if the value in the dynamic configuration is invalid, so that the default applies.
         private(set) var dynamicValueRejection: String?
-        /// Set if the whole dynamic configuration is rejected and the previous one stays in effect.
+        /// The explanation to show if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var dynamicConfigurationRejection: String?
         /// The value that applies instead of the configured one. `corrections` has the reasons.
         private(set) var correctedValue: JSON?
@@ -67,8 +67,10 @@ extension SettingExplanation {
             self = problem.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
         }
 
-        /// Evaluates any other parameter. `written` is its value in the agent's postgresql.conf. If other files also
-        /// set it (`hasHadOtherMembers`), they might replace that entry, so a missing entry is not reported.
+        /// Evaluates a PostgreSQL parameter that is allowed to differ between members. `written` is the parameter's
+        /// value in the postgresql.conf that the agent generates. `hasOthers` is true if other configuration files also
+        /// set the parameter. Those files might override the entry in postgresql.conf, so in that case a missing entry
+        /// is not reported as a problem.
         init(_ value: JSON?, written: String?, hasOthers: Bool) {
             self = .applied
             guard let value, value.isScalar else { return }
@@ -91,7 +93,8 @@ extension SettingExplanation {
         }
     }
 
-    /// Explains a parameter that is unknown to PostgreSQL. Fails if it might be known or if no source sets it.
+    /// Creates the explanation for a configured parameter that PostgreSQL does not recognize. Returns nil unless
+    /// PostgreSQL has reported the name as unknown and the local or dynamic configuration sets it.
     init?(unknown parameter: String, _ sources: SettingSources) {
         let (own, shared) = (Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic))
         guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }

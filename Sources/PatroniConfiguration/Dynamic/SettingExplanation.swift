@@ -11,7 +11,7 @@ package struct SettingSources: Sendable {
     /// The local configuration file, without environment variables.
     package var file: JSONObject
     package var environment: JSONObject
-    /// The current contents of the DCS. They differ from `dynamic` if the member has rejected them.
+    /// The dynamic configuration that is currently in the DCS. It differs from `dynamic` if the member has rejected it.
     package var stored: JSONObject?
     /// The local configuration that the member has applied, including environment variables. The file might have
     /// changed since.
@@ -190,7 +190,7 @@ extension SettingExplanation {
         let others = (running?.entries ?? []).filter { other in
             !other.file.hasSuffix("/postgresql.auto.conf") && !other.file.hasSuffix("/postgresql.conf")
         }
-        // The agent derives these from postgresql.listen and scope.
+        // The agent derives these three parameters from the settings `postgresql.listen` and `scope`.
         let isDerivedByAgent = ["listen_addresses", "port", "cluster_name"].contains(parameter.lowercased())
         let isRead = sources.appliedLocal.map { Self.configuredValue(parameter, in: $0) == own } ?? true
         let outcome: ParameterOutcome

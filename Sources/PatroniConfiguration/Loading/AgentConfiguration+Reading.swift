@@ -34,7 +34,8 @@ extension AgentConfiguration {
         notifications = NotificationSettings(reader)
     }
 
-    /// Throws all problems of the local configuration, starting with missing required settings.
+    /// Validates the local configuration. Throws one error that lists all problems, with missing required settings
+    /// first.
     private static func check(_ tree: JSONObject) throws(ConfigurationError) {
         var problems: [String] = []
         for setting in Schema.local where setting.isRequired {
@@ -64,7 +65,8 @@ extension AgentConfiguration {
 
     private static let replicationHelp = "The user that standbys connect as."
 
-    /// Warnings about a Boolean tag that contradicts its priority tag (CFG-034).
+    /// Warnings about contradictory tags: `nofailover` against `failover_priority`, and `nosync` against
+    /// `sync_priority` (CFG-034).
     package var tagWarnings: [String] {
         [("nofailover", "failover_priority"), ("nosync", "sync_priority")].compactMap { flag, priority in
             guard let value = tags.values[flag],
@@ -120,8 +122,10 @@ extension RestAPISettings {
 }
 
 extension ControlSettings {
-    /// The agent does not verify other members' certificates (CFG-083), whereas `patronictl` follows its configuration.
-    /// A client certificate always enables verification, but not the host name check (CFG-085).
+    /// Reads the TLS and login settings for calling REST APIs. The agent passes `isInsecure: true`, because it does not
+    /// verify other members' certificates (CFG-083). `patronictl` passes its configured value. If a client certificate
+    /// is configured, the server certificate is always verified, but the host name check still depends on `isInsecure`
+    /// (CFG-085).
     init(_ reader: SettingsReader, isInsecure: Bool) {
         self.init()
         self.isInsecure = isInsecure

@@ -5,9 +5,9 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The file `DATA_DIR.bin_dir`, two lines of YAML next to the data directory. The upgrade does not edit the local
-/// configuration file, which often belongs to root or to another tool. The override ends as soon as an administrator
-/// changes `bin_dir` in that file.
+/// An override of `postgresql.bin_dir` that a major upgrade writes to the two-line YAML file `DATA_DIR.bin_dir`, next
+/// to the data directory. The upgrade does not edit the local configuration file, which often belongs to root or to
+/// another tool. The override stops applying as soon as an administrator changes `bin_dir` in the configuration file.
 package struct BinDirectoryOverride: Sendable, Hashable {
     /// The `bin_dir` in the configuration.
     package var configuredDirectory: FilePath
@@ -29,7 +29,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         return BinDirectoryOverride(configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
     }
 
-    /// Records that the binaries in the first directory replace those in `current`. This call blocks.
+    /// Writes the override file, so that the binaries in `directory` are used instead of those in `current`. This call
+    /// blocks.
     package static func write(_ directory: FilePath, insteadOf current: FilePath, for dataDirectory: FilePath)
         throws(FileError)
     {

@@ -38,8 +38,8 @@ extension ConfigurationError {
     }
 }
 
-/// The base directories for relative paths. PostgreSQL runs in its data directory and tools receive paths as arguments,
-/// so only an absolute path has the same meaning for all of them.
+/// The directories against which relative paths in the configuration are resolved. Paths must be made absolute, because
+/// PostgreSQL and its tools do not all run in the agent's working directory.
 package struct PathContext: Sendable, Equatable {
     /// The directory to which `~/` expands.
     package var home: FilePath
@@ -59,7 +59,8 @@ package struct PathContext: Sendable, Equatable {
     func absolute(_ path: String) -> FilePath {
         var base = path.hasPrefix("~/") ? home : workingDirectory
         var rest = FilePath(path.hasPrefix("~/") ? "." + path.dropFirst() : path).normalized
-        // The working directory's path has no symbolic links, so a leading `..` is its parent.
+        // Resolve leading `..` components textually. This is safe because the working directory's path contains no
+        // symbolic links.
         while rest.isRelative, !path.hasPrefix("~/"), rest.components.first?.kind == .parentDirectory {
             base.removeLastComponent()
             rest.components.removeFirst()
@@ -69,8 +70,8 @@ package struct PathContext: Sendable, Equatable {
 }
 
 extension FilePath {
-    /// Without `.` components and redundant separators. Unlike `lexicallyNormalized()`, this keeps `..`, whose meaning depends
-    /// on symbolic links.
+    /// The path without `.` components and redundant separators. Unlike `lexicallyNormalized()`, this keeps `..`, whose
+    /// meaning depends on symbolic links.
     var normalized: FilePath {
         let kept = FilePath(root: root, components.filter { $0.kind != .currentDirectory })
         return kept.isEmpty && !isEmpty ? "." : kept

@@ -64,7 +64,7 @@ package struct ConfigurationLoader: Sendable {
             throw ConfigurationError(
                 "Config is empty. " + (reason ?? "Name a configuration file or set PATRONI_* variables") + ".")
         }
-        // patronictl reads a default path, which often does not exist.
+        // Do not warn about a missing file for patronictl, which reads a default path that often does not exist.
         let missing = allowsEmpty ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
         return LocalConfiguration(values: reader.tree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }

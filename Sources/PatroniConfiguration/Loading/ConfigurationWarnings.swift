@@ -1,17 +1,18 @@
-// Warns at startup about valid values that prevent a member from working. Later, the only symptom would be a rejected
-// login or a missing member.
+// Warns at startup about configuration values that are valid but prevent a member from working. Without the warning,
+// the only symptom would be a rejected login or a member that is missing from the cluster.
 
 import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum ConfigurationWarnings {
-    /// `tree` is the local configuration, including environment variables.
+    /// Returns the warnings about `tree`, which is the local configuration including environment variables.
     package static func inFile(_ tree: JSONObject) -> [String] {
         let tree = LegacyForms.rewritten(tree)
         return [nameWarning(in: tree)].compactMap(\.self) + secretWarnings(in: tree) + PasteArtifacts.warnings(in: .object(tree))
     }
 
-    /// A member key ends at the next slash, so other members never see a member whose name contains one.
+    /// Warns if the member name contains a slash. The name in a member's DCS key ends at the first slash, so other
+    /// members would never see this member.
     private static func nameWarning(in tree: JSONObject) -> String? {
         guard let name = tree.value("name")?.pythonText, name.contains("/") else { return nil }
         let better = name.split(separator: "/").joined(separator: "-")
@@ -20,7 +21,8 @@ package enum ConfigurationWarnings {
             + " Call it \(better.isEmpty ? "something else" : better)"
     }
 
-    /// Files and `echo` add a trailing newline, which then becomes part of the secret.
+    /// Warns about passwords and tokens that end in a newline. Files and `echo` often add one, and it becomes part of
+    /// the secret.
     private static func secretWarnings(in tree: JSONObject) -> [String] {
         Schema.local.compactMap { setting in
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),

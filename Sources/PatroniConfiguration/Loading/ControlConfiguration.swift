@@ -12,7 +12,8 @@ package struct ControlConfiguration: Sendable, Equatable {
     package var citus: CitusSettings?
     package var control: ControlSettings
     package var dcs: DCSSettings
-    /// The member that this file configures, with its REST API address. It is queried if the DCS is unreachable.
+    /// The member that this configuration file describes, with its REST API address. patronictl queries this member if
+    /// the DCS is unreachable.
     package var ownMember: Member?
 
     /// `insecure` is the command-line option `-k`. It can disable certificate verification but not enable it.

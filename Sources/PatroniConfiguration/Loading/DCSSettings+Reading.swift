@@ -10,7 +10,8 @@ extension DCSSettings {
         (Schema.supportedDCSTypes + Schema.unsupportedDCSTypes).contains { tree[$0]?.isFalsy == false }
     }
 
-    /// Uses the first supported DCS section. A section that only Patroni supports is an error if there is no other.
+    /// Reads the first supported DCS section in `tree`. Throws if there is no supported section, for example if the
+    /// only one is `raft`, which only Patroni supports.
     package init(tree: JSONObject) throws(ConfigurationError) {
         let available = Schema.supportedDCSTypes.joined(separator: ", ")
         guard let kind = Schema.supportedDCSTypes.first(where: { tree[$0]?.isFalsy == false }) else {
@@ -47,8 +48,8 @@ extension DCSSettings {
         }
     }
 
-    /// Returns the settings of all other DCS sections. An invalid section is omitted, because no cluster can have used
-    /// it.
+    /// Returns the settings of the DCS sections that are configured but not in use. An invalid section is omitted,
+    /// because no cluster can have used it.
     static func unused(in tree: JSONObject) -> [DCSSettings] {
         let sections = Schema.supportedDCSTypes.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
@@ -68,7 +69,8 @@ extension DCSSettings {
                 "\(other) and \(kind) are both there, and Patroni would use \(other): members with different stores would each"
                     + " have a primary. Remove the section that is not used")
         }
-        // Patroni ignores such a section, which would merge all groups into one cluster.
+        // Reject `citus.group` without `citus.database`. Patroni ignores such an incomplete section, which would merge
+        // all Citus groups into one cluster.
         if let group = tree.value("citus.group"), CitusSettings(SettingsReader(tree)) == nil {
             throw ConfigurationError(
                 "citus.group is \(group.pythonText), but citus.database is not set: without both there are no groups, and all"

@@ -12,8 +12,9 @@ struct EnvironmentReader {
     /// One warning for each value that could not be used (CFG-046).
     private(set) var warnings: [String] = []
 
-    /// Empty variables are treated as unset. `file` can contain the DCS section to which credentials in the environment
-    /// belong.
+    /// Reads the settings in `environment`, treating empty variables as unset. `file` is the configuration file's
+    /// content. It is needed because DCS credentials in the environment apply only if their DCS section exists,
+    /// possibly in the file.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
         variables = environment.filter { !$0.value.isEmpty && !ServiceVariable.matches(name: $0.key, value: $0.value) }
         readSchema()
@@ -71,8 +72,8 @@ struct EnvironmentReader {
             }
         }.flatMap(\.environmentVariables))
 
-    /// Warns about quotes, comments and Windows line endings in values. `docker run --env-file` and scripts take the
-    /// lines of a file literally. The values are not corrected, as in Patroni.
+    /// Warns about quotes, comments and Windows line endings in variable values. They end up in a value when `docker
+    /// run --env-file` or a script reads the lines of a file literally. As in Patroni, the values are not corrected.
     private mutating func warnAboutStrayCharacters() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
             guard Self.plainTextVariables.contains(String(name.dropFirst(Self.prefix.count))), let text = variables[name],
@@ -111,7 +112,8 @@ struct EnvironmentReader {
             if let value = convert(text, for: setting, variable: name) {
                 set(setting.pathComponents, value)
             } else if warnings.count > complaints, setting.path.hasPrefix("restapi.allowlist") {
-                // Ignoring an invalid allowlist would admit every client, so its text is kept as the value.
+                // Keep the text of an invalid allowlist as its value, because ignoring the allowlist would admit every
+                // client.
                 set(setting.pathComponents, .string(text))
             }
         }
@@ -214,8 +216,8 @@ struct EnvironmentReader {
         }
     }
 
-    /// A username and password alone do not create a section (CFG-513). The servers must be set in another variable or
-    /// in the file.
+    /// Reads the DCS username and password from the environment. They are used only if another variable or the file
+    /// already defines the DCS section, so credentials alone do not create a section (CFG-513).
     private mutating func readDCSCredentials(_ section: String, beside file: JSONObject) {
         guard tree[section]?.object != nil || file[section]?.object?.isEmpty == false else { return }
         for key in ["username", "password"] {

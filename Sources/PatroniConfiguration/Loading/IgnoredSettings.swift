@@ -39,8 +39,8 @@ package enum IgnoredSettings {
         return unknownNames + parameterWarnings(in: values) + unsupportedWarnings(Schema.unsupportedPaths, in: values)
     }
 
-    /// Extensions and newer PostgreSQL versions have their own parameters, so only a name that resembles a known one is
-    /// reported as a typo.
+    /// Warns about PostgreSQL parameter names that look like typos. An unknown name is reported only if it resembles a
+    /// known name, because extensions and newer PostgreSQL versions add parameters.
     private static func parameterWarnings(in tree: JSONObject) -> [String] {
         (tree.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, _ in
             let lowered = name.lowercased()

@@ -7,7 +7,8 @@ import SystemPackage
 
 /// Holds the local and the dynamic configuration and the result of merging them.
 package struct LayeredConfiguration: Sendable {
-    /// The loader, which callers run themselves because it blocks on the disk.
+    /// The loader for the local configuration. This type does not run it. Callers do, because loading blocks on disk
+    /// I/O.
     package let loader: ConfigurationLoader
     package private(set) var localTree: JSONObject
     /// The warnings from reading the files and environment variables.
@@ -20,9 +21,10 @@ package struct LayeredConfiguration: Sendable {
     private var dynamicText: String
     package private(set) var effective: EffectiveConfiguration
     private let pathContext: PathContext
-    /// The contents of the copy in the data directory, as last read or written.
+    /// The contents of patroni.dynamic.json, the copy of the dynamic configuration in the data directory, as last read
+    /// or written.
     private var savedCopyText: String?
-    /// When writing the copy last failed. Nil after a successful write.
+    /// When writing patroni.dynamic.json last failed. Nil after a successful write.
     package private(set) var copyFailedAt: Moment?
 
     /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
@@ -33,8 +35,9 @@ package struct LayeredConfiguration: Sendable {
         try self.init(loader: loader, loaded: loaded, at: pathContext, findCopy: Self.copy(in:))
     }
 
-    /// Uses `findCopy` to read the copy in the data directory. `alone` is the effective configuration without dynamic
-    /// settings, if it is already known.
+    /// Creates the configuration, calling `findCopy` to read the copy of the dynamic configuration from the data
+    /// directory. `alone` is the effective configuration without dynamic settings, if the caller has already computed
+    /// it.
     package init(
         loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathContext,
         alone: EffectiveConfiguration? = nil,
@@ -108,17 +111,18 @@ package struct LayeredConfiguration: Sendable {
         package var text: String
     }
 
-    /// The copy to write to the data directory, or nil if it is up to date. The leader restores the dynamic
-    /// configuration from it if the DCS has lost it (CFG-287, CFG-288).
+    /// The copy of the dynamic configuration that has to be written to the data directory, or nil if that file is up to
+    /// date. If the DCS loses the dynamic configuration, the leader restores it from this file (CFG-287, CFG-288).
     package var unsavedCopy: DynamicConfigurationCopy? {
         if dynamicText == savedCopyText { return nil }
         return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
     }
 
     package mutating func recordSavedCopy(_ copy: DynamicConfigurationCopy) { (savedCopyText, copyFailedAt) = (copy.text, nil) }
-    /// A write that timed out might still complete, so the content of the file is unknown.
+    /// Records that writing patroni.dynamic.json failed. The file's contents are then treated as unknown, because a
+    /// write that timed out might still complete.
     package mutating func recordCopyFailure(at now: Moment) { (savedCopyText, copyFailedAt) = (nil, now) }
-    /// Marks the copy as missing after the data directory was re-created.
+    /// Records that patroni.dynamic.json has to be written again, because the data directory was re-created.
     package mutating func invalidateSavedCopy() { savedCopyText = nil }
 
     private static let fileName = "patroni.dynamic.json"

@@ -12,8 +12,8 @@ enum SafetyChecks {
             + [clientVerificationWithoutTLS(in: tree), bootstrapMethodWithoutCommand(in: tree), unusableWatchdog(in: tree)].compactMap(\.self)
     }
 
-    /// Credentials protect nothing if the username or password is missing, misspelled or null (such as an undefined
-    /// template variable).
+    /// Reports `authentication` sections whose username or password is missing, misspelled or null, for example because
+    /// of an undefined template variable. Incomplete credentials would protect nothing.
     static func incompleteCredentials(in tree: JSONObject) -> [String] {
         ["restapi", "ctl"].compactMap { section in
             let path = "\(section).authentication"
@@ -30,7 +30,8 @@ enum SafetyChecks {
         }
     }
 
-    /// An unknown name is normally only a warning, but a misspelled access control setting would admit every client.
+    /// Reports misspelled access control settings in `restapi` as errors. An unknown name normally causes only a
+    /// warning, but ignoring one of these settings would admit every client.
     private static func misspelledAccessControls(in tree: JSONObject) -> [String] {
         let guards = ["authentication", "allowlist", "allowlist_include_members", "verify_client"]
         guard let section = tree["restapi"]?.object else { return [] }
@@ -40,8 +41,8 @@ enum SafetyChecks {
         }
     }
 
-    /// Clients send no certificate over plain HTTP. The setting is harmless if a password or an allowlist also protects
-    /// the API.
+    /// Reports `verify_client` without TLS, which has no effect because clients send no certificate over plain HTTP. It
+    /// is not reported if a password or an allowlist also protects the API.
     private static func clientVerificationWithoutTLS(in tree: JSONObject) -> String? {
         let reader = SettingsReader(tree)
         let mode = reader.text("restapi.verify_client")?.lowercased() ?? "none"
@@ -52,7 +53,8 @@ enum SafetyChecks {
             + "certificate, and every client may change things. Set restapi.certfile, or remove restapi.verify_client"
     }
 
-    /// A custom bootstrap method indicates a restore, so an empty cluster must not be created instead (CFG-124).
+    /// Reports a custom bootstrap method that has no command. A custom method indicates a restore, so the agent must
+    /// not create an empty cluster instead (CFG-124).
     private static func bootstrapMethodWithoutCommand(in tree: JSONObject) -> String? {
         guard let method = SettingsReader(tree).nonEmpty("bootstrap.method"), method != "initdb" else { return nil }
         if tree.value("bootstrap")?[method]?["command"]?.string?.isEmpty == false { return nil }

@@ -26,7 +26,7 @@ struct SettingsReader {
         value(path).flatMap { $0.isScalar ? $0.pythonText : nil }
     }
 
-    /// Like ``text(_:)``, but an empty string is treated as missing.
+    /// Like ``redactText(_:)``, but an empty string is treated as missing.
     func nonEmpty(_ path: String) -> String? {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }

@@ -5,7 +5,7 @@ import PatroniSupport
 import SystemPackage
 
 package enum EditorSchema {
-    /// The path where the package installs it.
+    /// The path at which the package installs the JSON Schema file.
     package static let installedPath: FilePath = "/usr/share/patroni-swift/patroni.schema.json"
     /// The comment by which editors with yaml-language-server find the schema.
     package static let reference = "# yaml-language-server: $schema=\(installedPath)"
@@ -51,7 +51,7 @@ package enum EditorSchema {
         /// Whether the mapping has declared settings, which makes any other key an error.
         var isClosed = false
 
-        /// Existing entries are kept.
+        /// Adds `property` at the path `keys`. If that path already has a schema, the existing schema is kept.
         mutating func add(_ keys: ArraySlice<String>, _ property: JSONObject, isDeclared: Bool) {
             guard let key = keys.first else {
                 if schema.isEmpty { schema = property }

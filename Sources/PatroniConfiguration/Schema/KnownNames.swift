@@ -27,8 +27,8 @@ struct KnownNames: Sendable {
         var nearest: String?
     }
 
-    /// Returns the outermost unknown names. `methods` are the replica creation and bootstrap methods that the
-    /// configuration refers to, whose sections accept any key.
+    /// Returns the unknown keys in `table`, without descending into unknown sections. `methods` are the replica
+    /// creation and bootstrap methods that the configuration refers to. Their sections accept any key.
     func unknownNames(in table: JSONObject, methods: Set<String>, at section: String = "") -> [UnknownName] {
         guard let names = sections[section] else { return [] }
         return table.pairs.flatMap { name, value -> [UnknownName] in

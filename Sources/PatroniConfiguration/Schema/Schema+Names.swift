@@ -18,7 +18,8 @@ extension Schema {
     ]
 
     static let localNames = KnownNames(local.map(\.path) + unsupportedPaths + legacyPaths + unsupportedDCSTypes)
-    /// The dynamic configuration can contain all but a few of a member's PostgreSQL settings (CFG-017, CFG-232).
+    /// The valid names in the dynamic configuration. They include all `postgresql` settings except the few that are
+    /// local only (CFG-017, CFG-232).
     static let dynamicNames = KnownNames(
         (dynamic + postgres.filter { !localOnlyPostgres.contains($0.pathComponents[1]) }).map(\.path) + unsupportedPaths
             + Array(legacyDynamicNames.values) + ["permanent_replication_slots", "permanent_slots", UnconfirmedChange.key])

@@ -78,13 +78,14 @@ enum Address {
         host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
     }
 
-    /// Patroni accepts IPv6 addresses without brackets. The last part is a port if the rest is a valid address by
-    /// itself.
+    /// Returns whether the text after the last colon is a port. This can be ambiguous, because Patroni accepts IPv6
+    /// addresses without brackets. In that case the text is a port if everything before the colon is a valid address.
     private static func hasPort(_ text: String, behind colon: String.Index) -> Bool {
         let (before, last) = (text[..<colon], text[text.index(after: colon)...])
         if last.contains("]") { return false }
         if before.hasSuffix("]") || !before.contains(":") || text.contains(",") { return true }
-        // If both interpretations are possible, the last part is a port only if it is at least 1024.
+        // If the text is a valid IPv6 address both with and without its last part, that part is a port only if it is at
+        // least 1024.
         return isIPv6(before) && (!isIPv6(text[...]) || Int(last).map { $0 >= 1024 } == true)
     }
 

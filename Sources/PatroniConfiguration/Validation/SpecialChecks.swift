@@ -1,10 +1,11 @@
-// Checks that do not follow from a setting's kind: addresses, binaries, the data directory, and settings that only
-// Patroni checks.
+// The `--validate-config` checks that cannot be derived from a setting's value type: addresses, binaries, the data
+// directory, and settings that only Patroni checks.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The checks by path for one configuration. The check for one value can depend on other values.
+/// The validation check for each setting path. The checks are built for a specific configuration, because the check for
+/// one setting can depend on the values of other settings.
 struct SpecialChecks {
     private let tree: JSONObject
     private var checks: [String: ValueCheck] = [
@@ -59,7 +60,8 @@ struct SpecialChecks {
     private mutating func addAddresses() {
         for path in ["restapi.listen", "postgresql.listen"] {
             checks[path] = .hostCheck { text in
-                // A missing port is read as PostgreSQL's default, never as port 1.
+                // If the address has no port, use PostgreSQL's default port, so that the check never tries to bind to a
+                // placeholder port.
                 guard let address = Address.split(text, defaultPort: 5432) else { return nil }
                 let hosts = address.host.split(separator: ",").map { $0.trimmed }
                 return .portIsFree(hosts: hosts.isEmpty ? ["*"] : hosts, port: address.port)

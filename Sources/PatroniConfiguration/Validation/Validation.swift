@@ -3,7 +3,8 @@
 
 import PatroniSupport
 
-/// An invalid or missing value. External tools split the description at its spaces.
+/// An invalid or missing configuration value. The format of `description` must stay stable, because external tools
+/// split it at its spaces.
 package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
     /// The dotted path. List items are identified by their index.
     package var path: String
@@ -25,7 +26,7 @@ package struct Validation: Sendable {
     package private(set) var issues: [ValidationIssue] = []
     package private(set) var hostRequirements: [(question: HostRequirement, path: String, value: String)] = []
 
-    /// `tree` is the configuration file merged with the `PATRONI_*` environment variables.
+    /// Validates `tree`, which is the configuration file merged with the `PATRONI_*` environment variables.
     package init(_ tree: JSONObject) {
         let checks = SpecialChecks(tree)
         for section in CheckedSection.all { validate(section, in: tree, checks) }

@@ -12,7 +12,7 @@ enum ValueCheck: Sendable {
     case integer(ClosedRange<Int64>, isText: Bool = false, unit: String? = nil)
     case word([String], inAnyCase: Bool = false)
     indirect case list(of: ValueCheck)
-    /// A list of such values, or a single one.
+    /// Either a single value or a list of values, each of which must pass the given check.
     indirect case oneOrMore(ValueCheck)
     /// Passes if either check passes.
     indirect case either(ValueCheck, ValueCheck)
@@ -23,7 +23,7 @@ enum ValueCheck: Sendable {
     /// A string that has to be checked against the local host.
     case hostCheck(@Sendable (String) -> HostRequirement?)
 
-    /// Creates the strict check for the setting's kind. Fails if the kind has none.
+    /// Creates the strict check that matches the setting's value type. Returns nil if that type has no general check.
     init?(_ setting: Setting) {
         switch setting.kind {
         case .text: self = .string

@@ -4,7 +4,8 @@ import PatroniSupport
 
 /// Builds one document.
 struct YAMLComposer {
-    /// A value and the number of values in it, which each alias to it adds to the document's size.
+    /// A parsed value and the number of values nested in it. Every alias to this value adds that number to the
+    /// document's size.
     private struct Node {
         var value: JSON
         var size: Int

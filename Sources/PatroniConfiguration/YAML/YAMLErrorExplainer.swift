@@ -42,8 +42,8 @@ struct YAMLErrorExplainer {
         return problem.dropLast(unnamed.count) + named
     }
 
-    /// libyaml treats a no-break space as a letter, and fails only where the following text does not fit, up to two
-    /// lines later.
+    /// Returns a hint about an invisible character in line `last` or the two lines before it. libyaml treats a no-break
+    /// space as a letter, so it can report the resulting syntax error up to two lines later.
     private func invisibleCharacterHint(upTo last: Int) -> String? {
         for line in (max(1, last - 2)..<last + 1).reversed() {
             guard let found = PasteArtifacts.firstInvisible(in: text(ofLine: line) ?? "") else { continue }

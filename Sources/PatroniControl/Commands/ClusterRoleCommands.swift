@@ -53,8 +53,8 @@ struct PromoteClusterCommand: ControlCommand {
     }
 }
 
-/// The shared implementation of both commands. It changes the `standby_cluster` section and waits until the leader has
-/// the target role.
+/// The shared implementation of `demote-cluster` and `promote-cluster`. It changes the `standby_cluster` section and
+/// waits until the leader has the target role.
 private struct ClusterRoleChange {
     /// The new `standby_cluster` section, or nil to remove it.
     let section: JSONObject?

@@ -52,7 +52,8 @@ struct SwitchoverCommand: ControlCommand {
     }
 }
 
-/// The shared implementation of both commands. It prompts for any value that is missing from the command line.
+/// The shared implementation of `failover` and `switchover`. It prompts for any value that is missing from the command
+/// line.
 private struct LeaderChange {
     enum Kind: String { case failover, switchover }
 
@@ -168,7 +169,8 @@ private struct LeaderChange {
             guard answer.status == 200 || answer.status == 202 else {
                 let word = kind == .failover ? "Failover" : "Switchover"
                 session.terminal.echo("\(word) failed, details: \(answer.status), \(answer.text)")
-                // The first line matches Patroni's output, which scripts depend on.
+                // Print the hint on a separate line, because scripts depend on the line above matching Patroni's
+                // output.
                 let names = view.cluster.sync.standbys.map(\.text).sorted().joined(separator: ", ")
                 if answer.text == "candidate name does not match with sync_standby", !names.isEmpty {
                     session.terminal.echo("Only a synchronous standby can be the candidate: \(names)")

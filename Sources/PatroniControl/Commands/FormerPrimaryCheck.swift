@@ -5,7 +5,8 @@ import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 
-/// Resuming is safe if the former primary's agent responds and reports that PostgreSQL is not running as a primary.
+/// Checks whether ending maintenance mode could cause split-brain. Ending it is safe if the former primary's agent
+/// responds and reports that PostgreSQL is not running as a primary.
 enum FormerPrimaryCheck {
     /// Returns why a primary might be running that will not notice the end of maintenance mode, or nil if there is no
     /// such risk.
@@ -19,7 +20,8 @@ enum FormerPrimaryCheck {
 
     static func problem(in cluster: Cluster, reports: [MemberName: MemberReport]) -> String? {
         if let leader = cluster.leaderName { return "the leader \"\(leader)\" did not respond to the request" }
-        // The role in a member's key stays `primary` after the operator has stopped PostgreSQL.
+        // Query the agents instead of trusting the DCS, because the role in a member's key stays `primary` after the
+        // operator has stopped PostgreSQL.
         let byRole = cluster.members.filter { $0.role == .primary || $0.role == .demoted }.map(\.name)
         let candidates = [cluster.sync.leader ?? cluster.history?.rows.last?.newLeader].compactMap(\.self) + byRole
         if candidates.isEmpty { return "the cluster has no leader, and none of its members is the former primary" }

@@ -1,5 +1,5 @@
 // The `kubernetes migrate-labels` command, which updates the Service selectors when the values of the role label
-// change. No single agent can do that.
+// change. It is a patronictl command because no single agent can perform this migration.
 
 import ArgumentParser
 import PatroniClusterModel

@@ -47,7 +47,7 @@ struct TopologyCommand: ControlCommand {
     }
 }
 
-/// The shared implementation of both commands.
+/// The shared implementation of `list` and `topology`.
 private struct MemberListing {
     var names: [String]
     var group: Int?

@@ -51,7 +51,8 @@ private struct MaintenanceModeChange {
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
         for member in view.membersWithAPILeaderFirst {
-            // The check is unnecessary if the leader processes the request, because it can then reach the DCS.
+            // Before resuming through a member other than the leader, check for a risk of split-brain. The check is
+            // unnecessary if the leader processes the request, because that proves that the leader can reach the DCS.
             if needsCheck, member.name != view.leaderName {
                 needsCheck = false
                 try await confirmRisk(view, session)

@@ -82,7 +82,8 @@ struct VersionCommand: ControlCommand {
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
 
-    /// Percona's operator parses everything after "patronictl version " as a version number.
+    /// The version line of patronictl. Nothing may be appended to it, because Percona's operator parses everything
+    /// after "patronictl version " as a version number.
     private var ownVersion: String { "patronictl version \(PatroniVersion.text)" }
     var standaloneOutput: String? { clusterName == nil ? ownVersion : nil }
 

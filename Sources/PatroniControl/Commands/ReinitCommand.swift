@@ -33,7 +33,8 @@ struct ReinitCommand: ControlCommand {
         try await selection.confirm(members, session)
         var waiting: [ReinitProgress] = []
         for member in members {
-            // A failure from before this request must not be attributed to it.
+            // Remember the member's last failure, so that an old failure is not mistaken for a failure of this
+            // reinitialization.
             let previousFailure = await wait ? session.lastFailure(member) : nil
             if try await start(member, session), wait { waiting.append(ReinitProgress(member: member, previousFailure: previousFailure)) }
         }
@@ -97,8 +98,8 @@ private struct ReinitProgress {
     let previousFailure: JSON?
     var idlePolls = 0
 
-    /// Checks the progress. A member retries a failed clone immediately, so its state alone might never show the
-    /// failure.
+    /// Checks the progress of the reinitialization. It examines the member's last reported failure as well as its
+    /// state, because a member retries a failed clone immediately and its state might never show the failure.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
         if let failure = await session.lastFailure(member), failure != previousFailure {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")

@@ -24,7 +24,7 @@ struct WhyCommand: ControlCommand {
         let (scope, group) = (try session.scope(clusterName), session.group(group))
         var poller = ClusterPoller(scope, group, session)
         try await poller.readDCS(within: .seconds(5))
-        // The members can report their transitions even if the DCS is unreachable.
+        // If the DCS is unreachable, query the members anyway, because they can still report their own role changes.
         if memberName == nil || poller.facts.dcsError != nil { await poller.queryMembers() }
         let facts = poller.facts
         var members = facts.cluster.members
@@ -94,16 +94,16 @@ struct WhyReport: Sendable {
     var leader: MemberName?
     var isAboutOneMember: Bool
     var responses: [Response]
-    /// The cluster's current state, as `top` summarizes it.
+    /// A one-line summary of the cluster's current state, the same one that `patronictl top` shows.
     var headline: Headline?
     /// Whether the DCS is unreachable, so that the leader is unknown.
     var isDCSUnreachable = false
 
-    /// The last leader change as reported by the new leader or, if that is unreachable, by the member that recorded it
-    /// last.
+    /// The report of the last leader change. It comes from the new leader. If the new leader is unreachable, the most
+    /// recent report from any other member is used.
     private var leaderChange: TransitionReport? {
-        // Ignore reports about an earlier leader, which would contradict the headline. They can appear if a member is
-        // unreachable or its clock is ahead.
+        // Ignore reports about the promotion of an earlier leader, which would contradict the cluster's current status.
+        // Such a report can appear to be the latest if a member is unreachable or its clock is ahead.
         let all = responses.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
         return all.filter(\.isTakeover).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
     }
@@ -147,7 +147,8 @@ struct WhyReport: Sendable {
         return parts.joined(separator: "\n")
     }
 
-    /// Returns the transactions that the change lost, as reported by the former leaders that have rejoined.
+    /// Returns descriptions of the transactions that were lost in the leader change, as reported by the former leaders
+    /// that have rejoined the cluster.
     private func losses(since change: TransitionReport?) -> [String] {
         responses.compactMap { answer in
             guard let lost = answer.responseBody?["lost"], let text = lost["text"]?.string, let change,
@@ -157,7 +158,8 @@ struct WhyReport: Sendable {
         }
     }
 
-    /// Why sealed failover is not possible, so that the next failover has to wait for the lease.
+    /// A note that explains why sealed (fast) failover is not possible, so that the next failover has to wait for the
+    /// leader lock to expire. Nil if the leader reports no obstacle.
     private var sealedFailoverNote: String? {
         let page = responses.first { $0.member == leader }?.responseBody
         return page?["sealed_failover"]?["obstacle"]?.string.map {
@@ -165,7 +167,7 @@ struct WhyReport: Sendable {
         }
     }
 
-    /// Explains why there is no leader, with each member's view of all members.
+    /// The explanation of why the cluster has no leader. It lists how each responding member assesses all the members.
     private var noLeaderExplanation: String {
         let views = responses.compactMap { answer -> String? in
             guard let members = answer.responseBody?["nobody_leads"]?["members"]?.array else { return nil }

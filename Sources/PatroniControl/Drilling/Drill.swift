@@ -46,7 +46,7 @@ struct Drill {
         let limit = (forecast.maximumDowntime ?? .zero) * 2 + .seconds(60)
         let leader = await waitForSuccessor(of: former.name, by: began + limit)
         try await wait("rows are written again", limit, writer) {
-            // Keep writing after any pause for long enough to detect a second one.
+            // Keep writing for a while after writes resume, so that a second interruption is also detected.
             let last = writer.acknowledged.last?.at ?? began
             return last - began > .seconds(1)
                 && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }

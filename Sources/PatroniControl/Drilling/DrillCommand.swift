@@ -72,7 +72,8 @@ struct DrillCommand: ControlCommand {
         if !result.deviations.isEmpty { throw .exitStatus(1) }
     }
 
-    /// Forecasts the drill. Throws if the cost is too high or unknown.
+    /// Forecasts the result of the drill. Throws if the expected downtime or data loss exceeds the allowed limits or is
+    /// unknown.
     private func forecastDrill(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
         Forecast, LiveCluster
     ) {

@@ -14,7 +14,7 @@ struct DrillReport: Sendable {
     var downtime: Duration
     var acknowledgedRows: Int
     var lostRows: Int
-    /// How long the old leader took to stream from the new one, or nil if it is not streaming yet.
+    /// How long the old leader took to start streaming from the new leader, or nil if it is not streaming yet.
     var rejoinTime: Duration?
 
     /// The results that were worse than the forecast.

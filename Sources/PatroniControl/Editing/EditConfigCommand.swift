@@ -109,8 +109,9 @@ struct EditConfigCommand: ControlCommand {
 
     private var usesEditor: Bool { replace == nil && apply == nil && pairs.isEmpty && postgresPairs.isEmpty }
 
-    /// Writes the configuration. After a concurrent change, single values and patches are merged again. A text that was
-    /// edited or replaced as a whole is not, because that would silently revert the other change.
+    /// Writes the dynamic configuration to the DCS. If another client changed it concurrently, a change given as single
+    /// values or as a patch is applied again to the new version. A configuration that was edited or replaced as a whole
+    /// causes an error instead, because writing it would silently revert the other client's change.
     private func write(
         _ values: JSONObject, over stored: StoredConfiguration, _ trial: ProvisionalChange?, _ scope: String,
         _ session: ControlSession

@@ -33,7 +33,7 @@ struct ProvisionalChange: Sendable {
         /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
         /// change.
         init?(_ answer: WhyReport.Response, at now: WallTime) {
-            // Versions without rollback support do not have this field.
+            // Only agent versions that support rollback include `last_failure` in their `/why` response.
             guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
                 return nil
             }

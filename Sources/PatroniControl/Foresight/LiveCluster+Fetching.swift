@@ -23,7 +23,8 @@ extension ControlSession {
         _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
         let settings = cluster.settings
-        // A Consul session can expire at any time between half of its TTL and the full TTL.
+        // With Consul, assume that the leader lock can expire after half of `ttl`, because a Consul session can expire
+        // at any time between half of `ttl` and the full `ttl`.
         let shortest = try dcs(scope, group).dcsType == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
             cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)

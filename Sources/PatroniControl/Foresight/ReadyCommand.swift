@@ -49,7 +49,8 @@ struct ReadyCommand: ControlCommand {
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
-    /// A failure of the command implies nothing about the cluster's health, so it is reported as "unknown".
+    /// The exit code if the command itself fails. It is the code for "unknown", because such a failure implies nothing
+    /// about the cluster's health.
     var failureCode: Int32 { Self.unknownExitCode }
     static let unknownExitCode: Int32 = 3
 

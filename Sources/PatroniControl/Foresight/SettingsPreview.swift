@@ -1,5 +1,5 @@
-// Implements `what-if apply FILE`, which shows the settings that would change, their immediate effects, and the cost of
-// the next failure.
+// Implements `what-if apply FILE`, which shows the settings that would change, their immediate effects, and the
+// downtime and data loss that the next failure would cause.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -46,8 +46,8 @@ struct SettingsPreview {
         Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
-    /// Whether the setting is known to require a restart. Only parameters that must be equal on all members are
-    /// recognized. For others, `patronictl list` shows a pending restart afterwards.
+    /// Whether the setting is known to require a PostgreSQL restart. Only parameters that must be equal on all members
+    /// are recognized. For any other parameter, `patronictl list` shows a pending restart after the change is applied.
     private static func needsRestart(_ path: String) -> Bool {
         let section = "postgresql.parameters."
         guard path.hasPrefix(section) else { return false }

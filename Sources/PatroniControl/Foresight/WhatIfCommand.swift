@@ -59,7 +59,8 @@ struct WhatIfCommand: ControlCommand {
     }
 }
 
-/// The forecast for an event, plus an alternative if the result depends on unreachable members.
+/// The forecast for an event, plus a second forecast if the outcome depends on whether the unreachable members are
+/// running.
 struct WhatIfResult: Sendable {
     var forecast: Forecast
     var unreachableMembers: [MemberName]

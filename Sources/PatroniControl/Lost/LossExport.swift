@@ -6,9 +6,10 @@ import PatroniPlatform
 import PatroniSupport
 import PatroniWALRecovery
 
-/// Writes the output incrementally, with at most one network read and one statement in memory.
+/// Writes the lost transactions incrementally, keeping at most one network read and one statement in memory.
 struct LossExport {
-    /// How long to wait for data. The decoder normally sends a line about once a second.
+    /// How long to wait for more data from a member. The member's WAL decoder normally sends a line about once a
+    /// second.
     private static let idleTimeout: Duration = .seconds(120)
 
     private let session: ControlSession
@@ -16,7 +17,8 @@ struct LossExport {
     private var renderer: any LossRenderer
     /// All reasons why the output is incomplete.
     private(set) var incompletenessReasons: [String]
-    /// The tails that were written, and whether all their transactions were received.
+    /// The diverged WAL ranges that have been written to the output so far. `isWhole` is true if all transactions of
+    /// the range were received.
     private var exportedWAL: [(tail: DivergedWAL, isWhole: Bool)] = []
 
     init(_ session: ControlSession, renderer: any LossRenderer, incompletenessReasons: [String], write: @escaping (String) -> Void) {
@@ -25,12 +27,13 @@ struct LossExport {
 
     mutating func finish() { write(renderer.finish(gaps: incompletenessReasons)) }
 
-    /// Writes the transactions of one tail. `streams` is false for a member of an earlier version that does not support
-    /// streaming.
+    /// Writes the transactions in one member's diverged WAL. `streams` is false if the member runs an older agent
+    /// version that cannot stream them.
     mutating func add(_ tail: DivergedWAL, of member: Member, streams: Bool) async {
         write(renderer.begin(tail))
-        // A replica can have received transactions that the promoted replica had not, so two members can have the same
-        // ones. They must not be replayed twice.
+        // Skip diverged WAL whose transactions have already been written, so that they are not replayed twice. Two
+        // members can hold the same lost transactions, because a replica might have received WAL that the promoted
+        // replica had not.
         if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endDivergedWAL()) }
         var state = WALExportState(duplicateOf: exportedWAL.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
@@ -77,7 +80,8 @@ struct LossExport {
         return renderer.render(event)
     }
 
-    /// Streams the tail's transactions. Returns an error message if the stream ended early.
+    /// Streams the transactions in the diverged WAL from the member to the output. Returns an error message if the
+    /// stream ended early.
     private mutating func stream(
         _ tail: DivergedWAL, of member: Member, _ state: inout WALExportState
     ) async throws(HTTPFailure) -> String? {

@@ -14,7 +14,8 @@ struct LostCommand: ParsableCommand {
         commandName: "lost", abstract: "Name the transactions that failovers have lost",
         subcommands: [LostListCommand.self, LostShowCommand.self], defaultSubcommand: LostListCommand.self)
 
-    /// The exit status if more might have been lost than the output shows or can replay.
+    /// The exit status for an incomplete result: more transactions might have been lost than the output shows or can
+    /// replay.
     static let incompleteExitCode: Int32 = 3
 }
 
@@ -71,7 +72,8 @@ struct LostShowCommand: ControlCommand {
         var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), incompletenessReasons: report.incompletenessReasons) { text in
             if isYAML { json += text } else { session.terminal.write(text) }
         }
-        // Of the tails that begin at the same LSN, the longest contains the others.
+        // Sort diverged WAL ranges that begin at the same LSN longest first, because the longest range contains the
+        // others.
         let tails = report.divergedWAL.filter { $0.loss?.isEmpty != true }.sorted {
             ($0.commonTimeline, $0.forkLSN, $1.endLSN ?? .zero) < ($1.commonTimeline, $1.forkLSN, $0.endLSN ?? .zero)
         }

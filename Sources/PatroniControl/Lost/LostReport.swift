@@ -4,11 +4,11 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The members' responses, combined into one report.
+/// The members' records of diverged WAL, combined into one report of lost transactions.
 struct LostReport {
     var history: [TimelineHistory.Row]
-    /// Records are expected only for failovers since this time, because older ones might have been removed. A record of
-    /// the last failover is always expected.
+    /// Members are expected to have records of lost transactions only for failovers after this time, because older
+    /// records might have been removed. A record of the last failover is always expected.
     var recordsExpectedSince = WallTime(microseconds: 0)
     /// If set, the report covers only this member.
     var member: String?
@@ -32,7 +32,8 @@ struct LostReport {
         }
     }
 
-    /// Adds a gap if a failover is in progress, because the history does not contain it yet.
+    /// Marks the report as incomplete if a failover is in progress, because the timeline history does not contain that
+    /// failover yet.
     mutating func checkForOngoingFailover(leader: Member?) {
         guard let leader else { return errors.append("The cluster has no leader, so a failover can follow.") }
         let isPromoted = leader.role == .primary || leader.role == .standbyLeader
@@ -93,7 +94,7 @@ struct LostReport {
         ]
     }
 
-    /// The reasons why more might have been lost than the tails show.
+    /// The reasons why more transactions might have been lost than this report shows.
     var incompletenessReasons: [String] {
         let unread = divergedWAL.filter { tail in
             if tail.loss == nil || tail.isReadToEnd == false { return true }
@@ -105,7 +106,8 @@ struct LostReport {
         return unread + trimmedHistoryWarnings + history.indices.compactMap(unexplainedFailover) + errors
     }
 
-    /// Reports a gap if `max_timelines_history` might have removed failovers that are recent enough to be expected.
+    /// A warning that the report is incomplete, if `max_timelines_history` might have removed recent failovers from the
+    /// timeline history.
     private var trimmedHistoryWarnings: [String] {
         guard timeline == nil, member == nil, let first = history.first, first.timeline > Timeline(1),
             let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= recordsExpectedSince
@@ -113,18 +115,20 @@ struct LostReport {
         return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
     }
 
-    /// Reports a gap if the primary of an ended timeline has no record for it. Only that member can determine where its
-    /// WAL really ended.
+    /// Returns a warning if the timeline in this history row ended and its former primary has no record of diverged WAL
+    /// for it. Only the former primary can determine where the WAL of that timeline really ended.
     private func unexplainedFailover(_ index: Int) -> String? {
         let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
         let primary = previous?.newLeader
         let isRecent = row.time.flatMap { JSON.string($0).wallTime }.map { $0 >= recordsExpectedSince } ?? false
-        // The history has an additional row with the same LSN if timeline IDs were skipped.
+        // Skip a row that has the same LSN as the previous row. The history contains such rows if timeline IDs were
+        // skipped.
         if row.switchpoint == previous?.switchpoint { return nil }
         let isLast = history.last?.switchpoint == row.switchpoint
         guard timeline.map({ $0 == row.timeline }) ?? (isRecent || isLast), member == nil || member == primary?.text
         else { return nil }
-        // A primary that is promoted again after a restart has replayed all its WAL.
+        // No record is expected after an upgrade, or if the same member was promoted again after a restart, because
+        // that member has replayed all its WAL.
         if row.isUpgrade || primary != nil && primary == row.newLeader { return nil }
         let isExplained = divergedWAL.contains { tail in
             tail.commonTimeline == row.timeline && tail.forkLSN == row.switchpoint

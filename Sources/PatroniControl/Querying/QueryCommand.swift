@@ -135,16 +135,17 @@ struct QueryCommand: ControlCommand {
 }
 
 extension RoleChoice {
-    /// Whether a server in this recovery state has the role. The server is checked because the role in the DCS can be
-    /// stale. For `leader`, the DCS is trusted.
+    /// Whether a PostgreSQL server with this recovery state has the requested role. The recovery state is checked
+    /// because the role in the DCS can be stale. For `leader`, the DCS is trusted.
     fileprivate func matches(isStandby: Bool) -> Bool {
         self == .any || self == .leader || isStandby == (self != .primary)
     }
 }
 
 extension SQLConnection {
-    /// Returns whether the server is a replica. The user's statements keep the configured session parameters, except
-    /// that a replica uses repeatable read instead of serializable, which it would reject.
+    /// Prepares the session for the user's statements and returns whether the server is a replica. A replica rejects
+    /// serializable transactions, so on a replica that default is changed to repeatable read. All other session
+    /// parameters keep their configured values.
     fileprivate nonisolated func prepareSession() async throws(SQLError) -> Bool {
         let isolation = try await executeClientScript("SHOW default_transaction_isolation").rows.first?[0]
         let isSerializable = isolation == "serializable"

@@ -4,8 +4,8 @@
 import ArgumentParser
 import PatroniPlatform
 
-/// Splits combined options before ArgumentParser sees them. It would otherwise search a subcommand's letters for global
-/// options, and find `-c` in `-rreplica`.
+/// Splits combined short options before ArgumentParser sees them. Otherwise ArgumentParser would search each letter of
+/// a subcommand's option for global options, and would mistake the `c` in `-rreplica` for the global `-c`.
 enum ShortOptions {
     static func separated(_ arguments: [String]) -> [String] {
         OptionNames.separatingEmptyValues(separatingLetters(arguments), helpDump: Patronictl._dumpHelp())
@@ -18,8 +18,8 @@ enum ShortOptions {
         return expandingSharedOptions(splittingCombinedOptions(arguments, optionsWithValue), optionsWithValue)
     }
 
-    /// The short options that are both global and defined by a subcommand, mapped to the subcommand's long names.
-    /// ArgumentParser would treat them as global.
+    /// The short options that exist both globally and in a subcommand, mapped to their long names in that subcommand.
+    /// They are expanded before parsing, because ArgumentParser would treat them as the global options.
     private static let sharedLetters: [String: [String: String]] = ["query": ["-c": "--command", "-d": "--dbname"]]
 
     private static func expandingSharedOptions(_ arguments: [String], _ optionsWithValue: Set<String>) -> [String] {

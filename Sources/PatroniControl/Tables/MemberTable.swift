@@ -57,7 +57,8 @@ struct MemberTable {
             ("Scheduled restart", withHost.contains { $0.scheduledRestart?.isEmpty == false }),
             ("Tags", withHost.contains { !$0.tags.isEmpty }),
         ]
-        // Patroni has no such column. It appears only if the cluster has patroni-swift members.
+        // The Guards column does not exist in Patroni. It appears only with `--extended`, and only if the cluster has
+        // patroni-swift members.
         let own = isExtended && rows.contains { $0.fencingMechanisms != nil } ? ["Guards"] : []
         return all.filter { isExtended || $0.1 }.map(\.0) + own
     }
@@ -77,7 +78,8 @@ struct MemberTable {
         ] + positions(row)
     }
 
-    /// Returns the received and replayed LSNs with their lag. Old members report only one LSN (CTL-087).
+    /// Returns the cells for the received and replayed LSNs and their lag. Members that run an old Patroni version
+    /// report only one LSN (CTL-087).
     private func positions(_ row: ClusterOverview.Row) -> [JSON] {
         guard let progress = row.progress else { return ["", "", "", ""] }
         var received = progress.received

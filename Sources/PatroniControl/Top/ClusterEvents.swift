@@ -45,9 +45,11 @@ struct ClusterEvent: Hashable {
 }
 
 extension TransitionReport {
-    /// The transition's outcome and trigger. `patronictl why` shows the steps in between.
+    /// One line with the outcome of the member's role change and what triggered it. `patronictl why` shows the steps in
+    /// between.
     fileprivate var oneLineSummary: String {
-        // Only the new leader's own record shows why the leader changed.
+        // If this member was a replica before and after the change, show no reason. Only the new leader's record shows
+        // why the leader changed.
         if case .following? = before, case .following? = after { return title }
         if let request = lines.first(where: { $0.kind == .operatorRequest }) {
             return isTakeover ? "\(title): \(request.text)" : title

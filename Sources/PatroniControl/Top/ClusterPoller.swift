@@ -15,8 +15,8 @@ struct ClusterPoller {
     /// Each member's last response to `GET /why`, or the reason why there is none.
     private(set) var whyResponses: [MemberName: WhyReport.Response] = [:]
     private var absentMembers = AbsentMemberTracker()
-    /// When `GET /why` was last fetched, and for which leader and timeline. The responses are large, so they are
-    /// fetched less often unless one of these changes.
+    /// When `GET /why` was last fetched, with the leader and timeline at that time. The responses are large, so they
+    /// are fetched again only after 5 seconds or when the leader or timeline changes.
     private var lastWhyFetch: (at: Moment, leader: MemberName?, timeline: Timeline?)?
 
     init(_ scope: String, _ group: Int?, _ session: ControlSession) {
@@ -60,7 +60,8 @@ struct ClusterPoller {
 
     // MARK: Discovery without the DCS
 
-    /// Gets the member list from the member on this host. Patroni provides it only in failsafe mode.
+    /// Gets the member list from the agent on this host, for use when the DCS is unreachable. Patroni provides the list
+    /// only in failsafe mode.
     private mutating func discoverMembers() async {
         guard let own = session.configuration.ownMember else { return }
         facts.cluster.members = [own]

@@ -25,7 +25,8 @@ struct MemberColumn {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
             let widest = members.map { column.text($0, cluster).displayWidth }.reduce(0, max)
-            // Skip an empty column. For example, Patroni members report no guards, and none are known without the DCS.
+            // Skip a column that is empty for all members. For example, the GUARD column is empty if the members run
+            // Patroni or if the DCS is unreachable.
             if widest == 0 { return nil }
             column.width = max(column.title.displayWidth, widest)
             return column

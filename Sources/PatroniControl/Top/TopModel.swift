@@ -53,7 +53,8 @@ struct TopModel: Sendable {
     mutating func press(_ key: TopKey) -> Effect? {
         switch (panel, key) {
         case (_, .character("q")): return .quit
-        // Commands run one at a time, because the next one can depend on the result of this one.
+        // Ignore keys while a command is running. Commands run one at a time, because each can depend on the result of
+        // the previous command.
         case (.running, _): return nil
         case (.prompt(let question), .character("y")):
             panel = .running("patronictl " + question.selectedChoice.command.joined(separator: " "))

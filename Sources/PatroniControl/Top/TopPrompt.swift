@@ -6,7 +6,7 @@ import PatroniDiagnostics
 struct TopPrompt: Sendable, Hashable {
     struct Choice: Sendable, Hashable {
         var name: String
-        /// Describes what will happen to which member, and at what cost.
+        /// The text that tells the operator what will happen to which member, including any downtime or data loss.
         var explanation: String
         /// The arguments for `patronictl`.
         var command: [String]

@@ -132,7 +132,8 @@ struct TopScreen {
         return StyledLine("   lease [\(bar)] \(words)", left * 3 > whole ? .dim : .warning)
     }
 
-    /// Notes about scheduled switchovers and restarts, and about what a failover would wait for.
+    /// Notes about scheduled switchovers and restarts, and about why a failover would have to wait for the leader lock
+    /// to expire.
     private var notes: [StyledLine] {
         var notes: [String] = []
         if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {

@@ -9,12 +9,13 @@ import PatroniSupport
 struct UpgradeCheck {
     let version: Int
     let leader: MemberName?
-    /// Whether commits will block until a replica has been cloned.
+    /// Whether commits will block after the upgrade until the first replica has been cloned, as they do with
+    /// `synchronous_mode_strict`.
     private var commitsWillWaitForReplica = false
     private(set) var clusterReport = UpgradeReport()
     private(set) var memberReports: [(name: MemberName, report: UpgradeReport)] = []
 
-    /// Runs the rehearsal on all members concurrently.
+    /// Asks all members concurrently to rehearse the upgrade, and collects their reports.
     init(_ view: ClusterView, _ request: UpgradeRequest, reinitializesManually: Bool, _ session: ControlSession) async
     {
         let members = view.cluster.outdatedAgentsObstacle == nil ? view.cluster.members : []
@@ -69,8 +70,8 @@ struct UpgradeCheck {
         }
     }
 
-    /// Warns about replication clients that are not members, such as the leader of a standby cluster, because they
-    /// cannot follow the new version.
+    /// Warns about replication clients that are not members, such as the leader of a standby cluster. These clients
+    /// cannot continue to replicate after the major upgrade.
     private mutating func checkReceivers(_ view: ClusterView) {
         let names = Set(view.cluster.members.map(\.name.text))
         for (name, report) in memberReports {

@@ -15,10 +15,12 @@ struct UpgradeMonitor {
     /// How long the command waits for writes to resume after the last step.
     private static let resumeTimeout: Duration = .seconds(120)
 
-    /// How long the command waits for a leader after the commit point.
+    /// How long the command waits for the cluster to have a leader after the upgrade's commit point, from which the
+    /// upgrade can no longer be rolled back.
     private static let leaderTimeout: Duration = .seconds(60)
 
-    /// The status to show instead of the plan's text while the cluster has no leader after the commit point.
+    /// The status to show if the cluster has no leader after the upgrade's commit point. It replaces the description of
+    /// the current upgrade step.
     static let noLeaderMessage =
         "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
 
@@ -36,7 +38,7 @@ struct UpgradeMonitor {
         }
     }
 
-    /// Prints each step until the upgrade ends or stalls. Interrupting this does not affect the upgrade.
+    /// Prints each step until the upgrade ends or stalls. Interrupting the command does not affect the upgrade.
     func follow(_ first: MajorUpgrade) async throws(ControlError) {
         session.terminal.echo("The members continue without this command. Use --continue to watch again.")
         var downtime = WriteDowntime(first)
@@ -84,8 +86,8 @@ struct UpgradeMonitor {
         for text in plan.advice ?? [] { session.terminal.echo("NOTICE: \(text)") }
     }
 
-    /// Whether the leader accepts writes. The plan does not show this, because the old server still has to start after
-    /// an abort, and commits can wait for a standby.
+    /// Whether the leader accepts writes. The upgrade plan in the DCS does not show this: after an abort PostgreSQL
+    /// still has to restart with the old version, and commits can be waiting for a synchronous standby.
     private func acceptsWrites(_ cluster: Cluster) async -> Bool {
         guard let leader = cluster.leaderMember, leader.isRunning else { return false }
         switch WriteReport(json: await session.fetchJSON("writes", from: leader, within: .seconds(6)))?.outcome {
@@ -98,7 +100,7 @@ struct UpgradeMonitor {
 /// The time from the primary's shutdown until a write succeeds again.
 struct WriteDowntime {
     private var since: Moment?
-    /// Whether the shutdown happened before the command started to watch.
+    /// Whether the primary had already shut down before the command started to watch the upgrade.
     private var hasMissedStart: Bool
 
     init(_ first: MajorUpgrade) { hasMissedStart = first.blocksWrites }

@@ -48,7 +48,7 @@ actor ConsulGateway: DCSGateway {
     /// Applies a new token, certificates and tags. Returns an error message on failure.
     func reload(_ new: ConsulSettings) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
-        // The endpoint is not reloaded, because another DCS would have different keys.
+        // Keep the old endpoint, because a different Consul cluster would have different keys.
         let endpoint = settings.endpoint
         settings = new
         settings.endpoint = endpoint

@@ -5,7 +5,7 @@ import PatroniDCSCore
 import PatroniHTTP
 import PatroniSupport
 
-/// A Consul key. Its session is the session that holds its lock.
+/// A key in Consul's KV store. The stored session is the Consul session that holds the key's lock.
 struct ConsulKey: Sendable, Hashable {
     var path: String
     var entry: ExistingKey
@@ -49,9 +49,9 @@ struct ConsulOperation: Sendable {
         Self("unlock", path, entry(value, now, session))
     }
 
-    /// Consul skips a write that changes nothing, and the key keeps its version. A rewritten `/sync` needs a new
-    /// version, because otherwise replicas would take over from a live primary. Every write therefore sets different
-    /// flags, which have no other purpose.
+    /// Builds the fields of a write, with a unique `Flags` value that serves only to force a new key version. Consul
+    /// skips a write that changes nothing, and the key then keeps its version. A rewritten `/sync` needs a new version,
+    /// because otherwise replicas would take over from a live primary.
     private static func entry(_ value: String, _ now: Moment, _ session: String? = nil) -> JSONObject {
         var entry: JSONObject = ["Value": .string(Base64.encode(value)), "Flags": .int(max(0, now.nanoseconds))]
         entry["Session"] = session.map(JSON.string)
@@ -72,7 +72,7 @@ enum ConsulTransactionResult: Sendable {
     case sessionLost
     /// Another session has locked the key.
     case locked
-    /// The keys of a session cannot be locked for a short time after the session ends.
+    /// Consul's lock delay is active: for a short time after a session ends, the keys that it held cannot be locked.
     case lockDelay
 
     init(_ response: ConsulResponse) {

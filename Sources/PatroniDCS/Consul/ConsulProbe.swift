@@ -7,9 +7,9 @@ import PatroniPlatform
 import PatroniSupport
 
 extension DCSProbe {
-    /// Returns whether the Consul agent leaves its cluster when it is stopped. If it does, its sessions and the leader
-    /// key are deleted immediately, while the primary still relies on the lock for up to half of `ttl`. Returns nil if
-    /// the DCS is not Consul or the agent does not report the setting.
+    /// Returns whether the Consul agent leaves the Consul cluster when it is stopped. Leaving deletes its sessions and
+    /// the leader key immediately, while the primary still relies on the leader lock for up to half of `ttl`. Returns
+    /// nil if the DCS is not Consul or the Consul agent does not report the setting.
     package static func leavesWhenStopped(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Bool? {

@@ -15,7 +15,7 @@ final class ConsulServer: KeyServer {
     let dcsType = "consul"
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
-    /// Constant, because this backend does not track the leader of its servers.
+    /// Always zero, because this backend does not track leader elections among the Consul servers.
     let term = 0
     let gateway: ConsulGateway
     let service: ConsulService?
@@ -24,7 +24,7 @@ final class ConsulServer: KeyServer {
     private let sessionName: String
     private let logger: Logger
     private let time: any TimeSource
-    /// The minimum session TTL of the servers. It is known only after they have rejected a shorter one.
+    /// The minimum session TTL that the Consul servers accept. It is known only after they have rejected a shorter TTL.
     private let minimumSessionTTL = Mutex(Duration.zero)
 
     /// How long a blocking query waits for changes. A silently broken connection is detected only after this time.
@@ -44,7 +44,8 @@ final class ConsulServer: KeyServer {
             isControl ? nil : ConsulService(gateway, scope: cluster.scope, member: member, time: time, logger: logger)
     }
 
-    /// Always zero, because the Consul agent chooses the server.
+    /// Always zero. This client never switches servers itself, because the local Consul agent chooses the Consul
+    /// server.
     var serverSwitchCount: Int { get async { 0 } }
 
     /// The key's path without the leading slash (DCS-111).
@@ -52,9 +53,10 @@ final class ConsulServer: KeyServer {
 
     // MARK: Sessions
 
-    /// Consul documents that a session lasts between one and two of its TTLs. Its servers always set the timer to exactly two
-    /// (`SessionTTLMultiplier`). Patroni relies on that and requests half the ttl (DCS-195), and so does this client: with one
-    /// TTL, the lease would be too short to outlast an outage of `retry_timeout`.
+    /// A Consul session lasts this many times its requested TTL. Consul documents a factor between one and two, but its
+    /// servers always use exactly two (`SessionTTLMultiplier`). Patroni relies on that and requests half of `ttl`
+    /// (DCS-195), and so does this client. Assuming a factor of one would make the lease too short to outlast an outage
+    /// of `retry_timeout`.
     private static let sessionTTLMultiplier = 2
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
@@ -165,8 +167,8 @@ final class ConsulServer: KeyServer {
                 return .done(revision: revision ?? 0, hasChanged: true)
             case .sessionLost: return .sessionLost
             case .denied(let reason): throw await gateway.accessDenied(reason)
-            // The condition holds, so the lock can be broken. It belongs to an earlier session of this member or to a
-            // leader that is being replaced.
+            // Retry and break the Consul lock on the key, because the write's condition holds. The lock belongs to an
+            // earlier session of this member or to a leader that is being replaced.
             case .locked where !takesLocks: takesLocks = true
             case .lockDelay where time.now < deadline: await time.sleep(until: time.now + .milliseconds(5))
             // The key might have changed since its value was compared, so compare it again.

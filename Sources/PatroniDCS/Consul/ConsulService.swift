@@ -50,9 +50,9 @@ final class ConsulService: Sendable {
         startReconciling()
     }
 
-    /// Checks that the service is still registered. The Consul agent can restart without its services, or remove a
-    /// service whose check has failed for a long time, and it reports neither. This check therefore runs at every
-    /// session renewal.
+    /// Checks that the service is still registered, and runs at every session renewal. Without any notification, the
+    /// Consul agent can restart without its services, or remove a service whose health check has failed for a long
+    /// time.
     func verifyRegistration() {
         let id: String? = state.withLock { state in
             guard let entry = state.entry, entry.isRegistered, !state.isReconciling, !state.isClosed else { return nil }
@@ -63,7 +63,7 @@ final class ConsulService: Sendable {
         Task {
             let call = ConsulRequest(path: "agent/service/\(id.urlEscaped())")
             let response = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
-            // A Consul agent that lacks this endpoint also returns 404.
+            // Check the error text too, because a Consul agent that lacks this endpoint also returns 404.
             if let response, response.status == 404, response.text.contains("unknown service") {
                 logger.info("consul: the agent has lost the service \(id), it is registered again")
                 state.withLock { $0.entry = nil }
@@ -93,8 +93,8 @@ final class ConsulService: Sendable {
         var failures = 0
         while true {
             let settings = await gateway.settings
-            // The decision is made under the lock, so that no change is missed between the last comparison and the end
-            // of the task.
+            // Decide whether to end this task while holding the mutex, so that no update is missed between the last
+            // comparison and the end of the task.
             let desired: ConsulServiceEntry? = state.withLock { state in
                 let published = state.memberKeyValue.map { Member(name: member, stored: $0) }
                 let desired = published.flatMap {
@@ -130,7 +130,8 @@ struct ConsulServiceEntry: Sendable, Hashable {
     var tags: [String]?
     var check = JSONObject()
 
-    /// Fails if the registration is to be left unchanged.
+    /// Builds the desired registration for the member. Returns nil if the current registration should be left
+    /// unchanged.
     init?(
         _ member: Member, scope: String, _ settings: ConsulSettings, validity: Duration, known: ConsulServiceEntry?
     ) {

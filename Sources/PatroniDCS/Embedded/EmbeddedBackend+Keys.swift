@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension EmbeddedBackend {
-    /// Returns the connection. It is opened if there is none or if its file was replaced.
+    /// Returns the SQLite connection. A new one is opened if there is none or if the database file was replaced.
     func database(_ deadline: Moment) throws(DCSError) -> SQLiteConnection {
         if let connection, !connection.isStillAtPath {
             logger.warning("embedded store \(path): the file was removed or replaced, opening it again")
@@ -28,8 +28,8 @@ extension EmbeddedBackend {
         return database
     }
 
-    /// Runs `work` in an exclusive transaction. Nothing changes if `work` throws or if the lock is acquired after the
-    /// deadline.
+    /// Runs `work` in an exclusive transaction. Nothing changes if `work` throws or if SQLite's write lock is acquired
+    /// after the deadline.
     func transaction<Value>(
         _ deadline: Moment, _ work: (SQLiteConnection) throws(SQLiteError) -> Value
     ) throws(DCSError) -> Value {
@@ -47,7 +47,8 @@ extension EmbeddedBackend {
             return value
         } catch {
             if database.isInTransaction { try? database.execute("ROLLBACK") }
-            // A session created in a failed transaction does not exist, and its ID will be assigned to another member.
+            // Restore the previous session state. A session that was created in the failed transaction does not exist,
+            // and its ID will be assigned to another member.
             self.session = session
             if error.invalidatesConnection { connection = nil }
             throw error.failure(path: path)
@@ -57,7 +58,7 @@ extension EmbeddedBackend {
     func readAllNow(_ deadline: Moment) throws(DCSError) -> [String: StoredKey] {
         let database = try database(deadline)
         startWatching()
-        // Later states are compared with this baseline. It is taken before the read, so that no change is missed.
+        // Take the baseline for change detection before the first read, so that no change after the read is missed.
         if previousKeys == nil { publishChanges(database) }
         do throws(SQLiteError) {
             if try expiredSessionCount(database) == 0 { return try unexpiredKeys(database) }

@@ -21,8 +21,8 @@ extension EmbeddedBackend {
         }
     }
 
-    /// Checks for changes. SQLite's data_version changes when another connection commits. A session expiry does not
-    /// change it until some process writes.
+    /// Checks for changed keys and expired sessions. SQLite's data_version changes when another connection commits.
+    /// Session expiry is checked separately, because it does not change data_version until some process writes.
     private func poll() {
         // Without a connection there is nothing to check. The next request opens one and reports any error.
         guard !Task.isCancelled, let connection, connection.isStillAtPath else { return }
@@ -39,8 +39,8 @@ extension EmbeddedBackend {
         if let version, version != lastDataVersion { publishChanges(database) }
     }
 
-    /// Reports the differences between the keys and their previous state. It also runs after this process commits, so
-    /// that all changes come from one place.
+    /// Reports the keys that changed since the last call. It also runs after this process's own commits, so that all
+    /// change events come from one place.
     func publishChanges(_ database: SQLiteConnection) {
         if isControlClient || watcher == nil { return }
         guard let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first,

@@ -28,7 +28,7 @@ actor EmbeddedBackend: KeyBackend {
     var connection: EmbeddedFile?
     /// Identifies the current boot. Expiry times from earlier boots are meaningless.
     let bootID: String
-    /// The keys at the last comparison.
+    /// The keys as of the last check for changes.
     var previousKeys: [String: StoredKey]?
     var lastDataVersion: Int64 = -1
     var nextExpiry: Moment?

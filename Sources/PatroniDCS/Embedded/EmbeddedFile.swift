@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// An open DCS file whose tables exist.
+/// The open SQLite file of the embedded DCS, with its tables created.
 struct EmbeddedFile {
     let connection: SQLiteConnection
     private let path: FilePath
@@ -65,7 +65,8 @@ struct EmbeddedFile {
         return nil
     }
 
-    /// False if the file was removed or replaced. Other members would then not see this process's writes.
+    /// Whether the path still refers to the open file. If the file was removed or replaced, other members would not see
+    /// this process's writes.
     var isStillAtPath: Bool { Identity(path) == identity }
 
     private static let formatVersion: Int64 = 1
@@ -85,8 +86,8 @@ struct EmbeddedFile {
     }
 
     private static func prepare(_ connection: SQLiteConnection) throws(SQLiteError) {
-        // The cache is small because a cluster takes only a few kilobytes. A commit is flushed to disk before it is
-        // acknowledged.
+        // Use a small page cache, because a cluster's keys take only a few kilobytes. Flush each commit to disk before
+        // acknowledging it.
         try connection.execute("PRAGMA cache_size = -128")
         _ = try connection.query("PRAGMA journal_mode = WAL") { $0.text(0) }
         try connection.execute("PRAGMA synchronous = FULL")

@@ -66,7 +66,7 @@ actor Etcd2Gateway: EtcdClient {
         try? await sendOnce(Etcd2Request(path: "members"), at: hosts.current, by: deadline).json["members"]
     }
 
-    /// Sends a request once, to the server `offset` positions after the current one.
+    /// Sends a request once, to the etcd server that is `offset` positions after the current one in the server list.
     func sendOnce(_ call: Etcd2Request, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Response {
         try await sendOnce(call, at: hosts.host(atOffset: offset), by: deadline)
     }

@@ -10,13 +10,14 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// The v2 API has a TTL per key and no leases that cover several keys. A session therefore exists only in this process,
-/// and it is valid as long as all keys written under it are renewed in time. The API has no transactions either, so
-/// related keys are written sequentially.
+/// The `KeyServer` for etcd's v2 API, which has a TTL per key but no leases that cover several keys.
+///
+/// Sessions are therefore emulated in this process: a session is valid as long as all keys written under it are renewed
+/// in time. The API has no transactions either, so related keys are written sequentially.
 final class Etcd2Server: KeyServer {
     let dcsType = "etcd"
     let supportsCacheValidation = false
-    /// Constant, because this backend does not track the leader of its servers.
+    /// Always zero, because this backend does not track leader elections among the etcd servers.
     let term = 0
     let capabilities: DCSCapabilities = []
     let gateway: Etcd2Gateway
@@ -65,8 +66,8 @@ final class Etcd2Server: KeyServer {
         return SessionGrant(id: state.withLock { $0.begin(validity) }, validity: validity, revision: nil)
     }
 
-    /// Refreshes every key of the session, and the leader key only if it still names this member. A refresh does not
-    /// trigger watches.
+    /// Refreshes the TTL of every key in the session. The leader key is refreshed only if it still names this member. A
+    /// refresh does not trigger watches.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
@@ -76,20 +77,21 @@ final class Etcd2Server: KeyServer {
             var fields = [
                 (name: "ttl", value: String(current.ttl.wholeSeconds)), ("refresh", "true"), ("prevExist", "true"),
             ]
-            // Only the value of the leader key is compared. No other member writes this member's key, and its value
-            // might be changing concurrently.
+            // Make the refresh conditional on the value only for the leader key. The member key needs no condition,
+            // because no other member writes it, and this process might be changing its value concurrently.
             if key == ClusterKey.leader { fields.append(("prevValue", value)) }
             let response = try await gateway.call(
                 Etcd2Request(method: .put, path: requestPath(key), fields: fields), isUrgent: isUrgent, by: deadline)
             let isAlive = state.withLock { session in
-                // An error is ignored if a concurrent call in this process has released or rewritten the key.
+                // Ignore a failed refresh if a concurrent call in this process has released or rewritten the key.
                 guard session.id == id, session.keys[key] == value, response.errorCode != nil else { return session.id == id }
                 session.id = nil
                 return false
             }
             if !isAlive { return nil }
         }
-        // Every renewal changes the index of its key, so a revision would reflect only renewals.
+        // Return no revision. Every renewal changes the etcd index, so the index cannot show whether any key's value
+        // has changed.
         return SessionGrant(id: id, validity: current.ttl, revision: nil)
     }
 
@@ -112,9 +114,9 @@ final class Etcd2Server: KeyServer {
         return KeySnapshot(keys: keys, revision: response.index)
     }
 
-    /// Parses a key. A key with a TTL is treated as attached to this client's session if it has the value that this
-    /// client wrote. Its version is its creation index, because every renewal changes the modified index without
-    /// changing the value.
+    /// Parses an etcd node into a key. A key with a TTL is treated as attached to this client's session if it has the
+    /// value that this client wrote. The version of such a key is its creation index, because every renewal changes the
+    /// modified index without changing the value.
     private func parseKey(_ node: JSON) -> (key: String, found: ExistingKey)? {
         guard let name = node["key"]?.string.flatMap(path.relative), let modified = node["modifiedIndex"]?.int else {
             return nil
@@ -134,7 +136,8 @@ final class Etcd2Server: KeyServer {
 
     // MARK: Writing
 
-    /// The operation on the conditional key determines the outcome. If it is a deletion, it runs last, so that members
+    /// Applies the operations one by one, because the v2 API has no transactions. The operation on the key with the
+    /// condition determines the outcome, and normally runs first. If it is a deletion, it runs last, so that members
     /// that see the deletion also see the other writes.
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         func isConditional(_ operation: KeyWrite.Operation) -> Bool {
@@ -170,11 +173,13 @@ final class Etcd2Server: KeyServer {
         case .absent: return [("prevExist", "false")]
         case .value(let value): return [("prevValue", value)]
         case .version(let version):
-            // Zero would match any version, whereas no key has the maximum index.
+            // A condition that never holds. A `prevIndex` of zero would match any version, whereas no key has the
+            // maximum index.
             let none = [(name: "prevIndex", value: String(Int64.max))]
             guard let number = version.number, number > 0 else { return none }
             guard write.key == ClusterKey.leader else { return [("prevIndex", String(number))] }
-            // The reported version is the creation index of the key, but etcd compares the index of the last renewal.
+            // Look up the leader key's modified index. The version that this client reports is the creation index, but
+            // etcd compares the index of the last renewal.
             let node = try await node(write.key, isUrgent, deadline)
             guard let node, parseKey(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int else {
                 return none
@@ -233,7 +238,8 @@ final class Etcd2Server: KeyServer {
                 guard time.now - sentAt >= Self.watchTimeout, take(.progress) else { throw error.failure }
                 continue
             }
-            // etcd keeps only the last 1000 events, and other clients have written more than that.
+            // The watch has fallen behind: etcd keeps only the last 1000 events, and other clients have written more
+            // than that.
             if response.errorCode == 401 {
                 _ = take(.ended(reason: "its history does not reach back", isCompacted: true))
                 return

@@ -13,10 +13,10 @@ struct EtcdDiscovery: Sendable {
     let domain: ServiceDomain
     let time: any TimeSource
     private let resolver: Resolver
-    /// Whether a lookup is needed. That is the case initially and whenever no server has responded (DCS-077).
+    /// Whether a DNS lookup is needed. That is the case initially and whenever no etcd server has responded (DCS-077).
     var isLookupDue = true
 
-    /// Fails if the configuration specifies no domain.
+    /// Returns nil if the configuration specifies no SRV domain.
     init?(_ settings: Etcd3Settings, time: any TimeSource, resolver: @escaping Resolver = { ServiceRecord.find($0) }) {
         guard let domain = settings.discovery else { return nil }
         (self.domain, self.time, self.resolver) = (domain, time, resolver)
@@ -47,8 +47,8 @@ struct EtcdDiscovery: Sendable {
         return []
     }
 
-    /// Queries the peers for the client URLs of all members. A peer certificate is issued for other peers, so it is not
-    /// verified and no secret is sent.
+    /// Queries etcd peer URLs for the client URLs of all etcd members. The peer's TLS certificate is not verified,
+    /// because it is issued for other etcd peers. No secret is sent for that reason.
     private func clientAddresses(from peers: [String], by deadline: Moment) async -> [String] {
         var tls = ClientTLSSettings()
         tls.verifiesServer = false

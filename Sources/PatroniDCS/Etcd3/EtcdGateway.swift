@@ -33,15 +33,17 @@ actor EtcdGateway: EtcdClient {
     /// The response header with the highest Raft term. A response with a lower term comes from an isolated server
     /// (DCS-108).
     private var newestHeader: EtcdHeader?
-    /// Whether a response with a lower term has arrived since the last valid response.
+    /// Whether a response with an outdated Raft term has arrived since the last valid response.
     private var hasSeenOldTerm = false
     /// Counts the etcd leader changes seen in responses, and rebuilds of the etcd cluster.
     private(set) var term = 0
-    /// Where this node's ``EtcdMembership`` is stored. Nil for clients that do not act as a member.
+    /// The path of this node's ``EtcdMembership`` file. It is nil for clients such as `patronictl` that do not act as a
+    /// cluster member.
     private let membershipFile: FilePath?
     private var membership: EtcdMembership?
-    /// A node can be removed only while it is unreachable. This is therefore reset whenever the agent might have been: when no
-    /// server responds, and when it needs a new lease.
+    /// Whether etcd is known to still list this node as a member. A node can be removed only while it is unreachable,
+    /// so this is reset whenever the node might have been unreachable: when no etcd server responds, and when the agent
+    /// needs a new lease.
     private var isMembershipVerified = false
 
     /// `discovery` overrides the default discovery, to use a name server other than the system's.
@@ -84,7 +86,8 @@ actor EtcdGateway: EtcdClient {
         return response
     }
 
-    /// Opens a streaming response from the server `offset` positions after the current one.
+    /// Opens a streaming response from the etcd server that is `offset` positions after the current one in the server
+    /// list.
     func open(
         _ path: String, _ body: JSONObject, offset: Int, headBy deadline: Moment
     ) async throws(DCSError) -> HTTPStream {
@@ -101,7 +104,7 @@ actor EtcdGateway: EtcdClient {
         try? await attempt(hosts.current, "cluster/member/list", [:], by: deadline).get()["members"]
     }
 
-    /// Discards the token after it has become invalid.
+    /// Discards the authentication token after it has become invalid.
     func discardToken() { token = nil }
 
     private func failure(_ refusal: EtcdAPIError, _ host: String) -> DCSError {
@@ -138,10 +141,11 @@ actor EtcdGateway: EtcdClient {
         return result
     }
 
-    /// A removed node still has a valid certificate, so the agent itself has to refrain from using etcd.
+    /// Throws if this node was removed from the etcd cluster. A removed node still has a valid certificate, so the
+    /// agent itself has to refrain from using etcd.
     private func verifyMembership(at host: String, by deadline: Moment) async throws(RequestFailure) {
         guard !isMembershipVerified, let membershipFile else { return }
-        // If the disk hangs, the previously read contents are used.
+        // Limit the time for reading the membership file. If the disk hangs, the previously read contents are used.
         let limit = time.now + min(.milliseconds(500), (deadline - time.now) / 2)
         if let stored = await offPool(by: limit, time: time, { EtcdMembership.read(membershipFile) }) {
             membership = stored
@@ -155,7 +159,7 @@ actor EtcdGateway: EtcdClient {
                 do throws(RequestFailure) {
                     result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
                 } catch {
-                    // The caller's own request was not sent.
+                    // Report the failure as not applied, because the caller's own request has not been sent yet.
                     if case .unknown(let failure, _) = error { throw .notApplied(failure) }
                     throw error
                 }
@@ -168,7 +172,8 @@ actor EtcdGateway: EtcdClient {
         isMembershipVerified = true
     }
 
-    /// If all responding servers have a lower term, the etcd cluster was rebuilt and none of them is isolated.
+    /// Called when no etcd server gave a valid response. If some responded with an older Raft term, the etcd cluster is
+    /// assumed to have been rebuilt, and its lower term is accepted from now on.
     func handleFailedRound() {
         isMembershipVerified = false
         hosts.scheduleRediscovery()
@@ -241,7 +246,7 @@ actor EtcdGateway: EtcdClient {
 
     // MARK: Authentication
 
-    /// Returns a token, which is empty if the etcd cluster does not require authentication.
+    /// Returns an authentication token, which is empty if the etcd cluster does not require authentication.
     private func authenticate(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
         guard let credentials = settings.credentials else { return "" }
         do throws(RequestFailure) {

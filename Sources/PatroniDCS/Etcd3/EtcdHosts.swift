@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// The base URLs of the servers, and the one currently in use.
+/// The base URLs of the etcd servers, and the URL currently in use.
 struct EtcdHosts: Sendable {
     /// The URLs from the configuration or from DNS discovery.
     private(set) var configuredURLs: [String]
@@ -19,8 +19,8 @@ struct EtcdHosts: Sendable {
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
     private var memberListRefreshedAt: Moment?
-    /// How long the addresses advertised by the servers remain valid. If nil, they are valid for as long as the current
-    /// server responds.
+    /// How long the client URLs that the etcd servers advertise remain valid. If nil, they are valid for as long as the
+    /// current server responds.
     var memberListLifetime: Duration?
 
     init(_ settings: Etcd3Settings, startingAt startIndex: Int, discovery: EtcdDiscovery? = nil) {
@@ -34,13 +34,14 @@ struct EtcdHosts: Sendable {
         selectInitialServer()
     }
 
-    /// Members start with different servers, so that they do not all depend on the first one.
+    /// Selects the first etcd server to use. Members start with different servers, so that they do not all depend on
+    /// the same one.
     private mutating func selectInitialServer() {
         if !configuredURLs.isEmpty { current = configuredURLs[abs(startIndex % configuredURLs.count)] }
     }
 
-    /// Replaces the configured addresses with those from DNS. The configured ones might belong to another cluster and
-    /// are used only if DNS returns none.
+    /// Replaces the configured addresses with those found in DNS. The configured addresses might belong to another etcd
+    /// cluster, so they are used only if DNS returns none.
     mutating func useDiscovered(_ addresses: [String]) {
         if addresses.isEmpty { return }
         let announced = urls.filter { !configuredURLs.contains($0) }
@@ -84,7 +85,7 @@ struct EtcdHosts: Sendable {
             .map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }.unique
         if addresses.isEmpty { return }
         urls = addresses
-        // A working connection is kept, even if the server advertises another address.
+        // Keep the current URL, because it works, even if that server advertises a different address.
         if !urls.contains(current) { urls.append(current) }
     }
 
@@ -110,7 +111,8 @@ protocol EtcdClient: DCSGateway where Server == String {
 }
 
 extension EtcdClient {
-    /// The timeout is divided among attempts in the same way as in Patroni (DCS-081).
+    /// The number of attempts per server that must fit before the deadline, with one, two, and three or more servers.
+    /// The values are the same as in Patroni (DCS-081).
     static var attemptsPerServer: [Int] { [3, 2, 1] }
     var serverSwitchCount: Int { hosts.serverSwitchCount }
 

@@ -4,13 +4,14 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A node belongs to its cluster for as long as etcd lists this member. etcd never reuses a member ID, so a replacement with
-/// the same name and address is a different member.
+/// Identifies this node's etcd member. The node belongs to its cluster for as long as etcd lists this member. etcd
+/// never reuses a member ID, so a replacement with the same name and address is a different member.
 package struct EtcdMembership: Sendable, Equatable {
     package var clusterID: String
     package var memberID: String
     package var peerURL: String
-    /// Set once a quorum has confirmed the removal, so that it also holds while no other node is reachable.
+    /// Whether an etcd quorum has confirmed that this member was removed. It is stored so that the removal is known
+    /// even while no other node is reachable.
     package var isRemoved = false
 
     package init(clusterID: String, memberID: String, peerURL: String) {
@@ -38,12 +39,13 @@ package struct EtcdMembership: Sendable, Equatable {
         ]
     }
 
-    /// The body of a linearizable `kv/range`. etcd 3.4 serves `cluster/member/list` from local state, which is known to be
-    /// current only after such a read on the same server.
+    /// The body of a linearizable `kv/range` request that is sent before `cluster/member/list`. etcd 3.4 serves the
+    /// member list from local state, which is known to be current only after such a read on the same server.
     package static let readBarrier: JSONObject = ["key": "AA==", "count_only": true]
 
-    /// Whether a response to `cluster/member/list` proves that this node is no longer a member. A snapshot restore assigns new
-    /// IDs, so in another etcd cluster the peer URL identifies the node.
+    /// Whether a response to `cluster/member/list` proves that this node is no longer an etcd member. A snapshot
+    /// restore assigns new cluster and member IDs, so if the cluster ID differs, the node is identified by its peer
+    /// URL.
     package func isAbsent(from response: JSON) -> Bool {
         guard let members = response["members"]?.array, !members.isEmpty else { return false }
         if response["header"]?["cluster_id"]?.string == clusterID {

@@ -13,7 +13,8 @@ enum EtcdRequest {
         ["key": .string(Base64.encode(path.prefix)), "range_end": .string(Base64.encode(path.rangeEnd))]
     }
 
-    /// A serializable read is served by a single server and might be slightly stale.
+    /// Builds a request for all keys of the cluster. A serializable read is served by a single server and might be
+    /// slightly stale.
     static func range(_ path: ClusterPath, isSerializable: Bool) -> JSONObject {
         var body = prefix(path)
         if isSerializable { body["serializable"] = true }
@@ -81,7 +82,8 @@ struct EtcdKey: Sendable, Hashable {
     var modificationRevision: Int64
     var lease: String?
 
-    /// Fails if the JSON does not describe a key. etcd omits zeros and empty strings (DCS-090).
+    /// Returns nil if the JSON does not describe a key. Missing fields get defaults, because etcd omits zeros and empty
+    /// strings (DCS-090).
     init?(_ json: JSON) {
         guard let path = json["key"]?.string.flatMap(Base64.decode) else { return nil }
         self.path = String(decoding: path, as: UTF8.self)
@@ -124,7 +126,7 @@ struct EtcdTransactionResult: Sendable {
     }
 }
 
-/// An error from the gateway, in any of the formats that etcd versions have used (DCS-107).
+/// An error from etcd's JSON gateway, in any of the formats that etcd versions have used (DCS-107).
 struct EtcdAPIError: Error, Sendable, Hashable {
     var code: Int
     var message: String
@@ -160,6 +162,6 @@ enum EtcdCode {
 }
 
 extension JSON {
-    /// A 64-bit integer, which the gateway encodes as a string.
+    /// The value as a 64-bit integer. etcd's JSON gateway encodes such integers as strings.
     var number64: Int64? { int ?? string.flatMap { Int64($0) } }
 }

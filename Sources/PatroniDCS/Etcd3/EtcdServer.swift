@@ -57,7 +57,8 @@ struct EtcdServer: KeyServer {
         return KeySnapshot(keys: keys, revision: header.revision)
     }
 
-    /// This read is linearizable, so a server that has lost quorum cannot serve it.
+    /// Checks whether any key changed after `revision`. The read is linearizable, so an etcd server that has lost
+    /// quorum cannot serve it.
     func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck {
         let request = EtcdRequest.changes(path, after: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
@@ -118,7 +119,7 @@ struct EtcdServer: KeyServer {
         } catch {
             throw DCSError(.unreachable, "etcd3 \(error)")
         }
-        // An error that is sent instead of a stream has no trailing newline.
+        // Process a final line without a newline. etcd sends one when it responds with an error instead of a stream.
         for message in reader.finish() where !take(translate(message, from: revision)) { return }
     }
 

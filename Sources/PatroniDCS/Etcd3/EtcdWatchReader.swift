@@ -3,7 +3,7 @@
 import PatroniDCSCore
 import PatroniSupport
 
-/// One message of the stream.
+/// One message of an etcd watch stream.
 enum EtcdWatchMessage: Sendable {
     /// The watch is established. The value is the server's current revision.
     case created(Int64)

@@ -5,7 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The leader's address and ports.
+/// The leader's address and ports, as they should appear in the `subsets` of its Kubernetes Endpoints.
 struct EndpointSubsets: Sendable {
     var namespace: String
     var name: String
@@ -41,8 +41,8 @@ struct EndpointSubsets: Sendable {
             && (found["protocol"]?.string ?? "TCP") == (port.protocolName ?? "TCP")
     }
 
-    /// An existing reference to this member's pod is kept, because its version does not have to track every change to
-    /// the pod.
+    /// Returns the `targetRef` for this member's pod. An existing reference is reused, because its resource version
+    /// does not have to follow every change to the pod.
     private func targetRef(_ pod: KubernetesObject, in current: JSON?) -> JSON {
         for subset in current?.array ?? [] {
             for address in subset["addresses"]?.array ?? []

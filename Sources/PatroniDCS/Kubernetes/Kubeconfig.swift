@@ -87,7 +87,8 @@ enum Kubeconfig {
         tree["\(kind)s"]?.array?.first { $0["name"]?.string == name }?[kind]
     }
 
-    /// With `tls-server-name` the certificate is checked against that name instead of the address.
+    /// Returns the API server to connect to. If `tls-server-name` is set, the server's certificate is checked against
+    /// that name instead of its address.
     private static func server(
         _ text: String, _ cluster: JSON, _ file: String
     ) throws(DCSError) -> KubernetesServer {

@@ -86,7 +86,8 @@ struct KubernetesAccess: Sendable {
             let name = text.prefix { $0 != "\n" && $0 != " " }
             return name.isEmpty ? nil : String(name)
         }
-        // If the Service is addressed by name, the server certificate contains that name.
+        // If KUBERNETES_SERVICE_HOST is a host name instead of an IP address, the API server's certificate contains
+        // that name.
         if !host.contains(":"), host.contains(where: { $0.isLetter }) { access.certificateName = host }
         return access
     }

@@ -2,14 +2,16 @@
 
 import PatroniClusterModel
 
-/// The objects of one resource. The newer resource version wins, regardless of the order of arrival.
+/// The cached objects of one Kubernetes resource type. If an object arrives in several versions, the newer resource
+/// version is kept, regardless of the order of arrival.
 struct KubernetesCache: Sendable {
     private(set) var objects: [String: KubernetesObject] = [:]
-    /// The version from which a watch resumes. It is nil before the first list and after the history was lost.
+    /// The resource version from which a watch resumes. It is nil before the first list request, and after the API
+    /// server has discarded the event history for that version.
     private(set) var version: KeyVersion?
     /// The versions at which objects were deleted, so that a late response does not restore them.
     private var deletionVersions: [String: KeyVersion] = [:]
-    /// The number of changes so far. `lastChangeByName` has its value at the last change of each object.
+    /// The number of changes to this cache so far. `lastChangeByName` records this count at each object's last change.
     private(set) var changeCount = 0
     private var lastChangeByName: [String: Int] = [:]
 
@@ -17,7 +19,7 @@ struct KubernetesCache: Sendable {
 
     subscript(name: String) -> KubernetesObject? { objects[name] }
 
-    /// Returns true if the object changed the cache.
+    /// Stores the object unless the cache has a newer version. Returns true if the cache changed.
     @discardableResult
     mutating func set(_ object: KubernetesObject) -> Bool {
         if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
@@ -31,8 +33,8 @@ struct KubernetesCache: Sendable {
     }
 
     /// Applies the response to a read or write that was sent when ``changeCount`` was `since`. If the cached object has
-    /// not changed since then, even an older version is applied, because the API server's etcd was restored from a
-    /// backup. Returns true if the cache changed.
+    /// not changed since then, the response is accepted even with an older resource version, which means that the API
+    /// server's etcd was restored from a backup. Returns true if the cache changed.
     mutating func applyResponse(_ object: KubernetesObject, since: Int) -> Bool {
         if lastChangeByName[object.name, default: 0] > since { return set(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
@@ -42,7 +44,8 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Returns whether such a response is older than what the server had returned before the request was sent.
+    /// Returns whether `object`, from a request that was sent when ``changeCount`` was `since`, is older than the
+    /// version that was already cached at that time. That indicates an etcd restore.
     func isRollback(_ object: KubernetesObject, since: Int) -> Bool {
         guard lastChangeByName[object.name, default: 0] <= since,
             let known = objects[object.name]?.version ?? deletionVersions[object.name]
@@ -50,7 +53,8 @@ struct KubernetesCache: Sendable {
         return object.version.precedes(known)
     }
 
-    /// Returns true if the object was cached.
+    /// Removes an object that was deleted at `version`, unless the cache has a newer version. Returns true if a cached
+    /// object was removed.
     @discardableResult
     mutating func remove(_ name: String, at version: KeyVersion) -> Bool {
         if let known = objects[name], !known.isOlder(than: version), known.version != version { return false }
@@ -66,9 +70,9 @@ struct KubernetesCache: Sendable {
         objects[name] = nil
     }
 
-    /// Applies a list that was requested when ``changeCount`` was `since`. For objects that changed in the cache since
-    /// then, the newer version wins. For all others, the list wins. Returns true if the list revealed a change that no
-    /// event had reported.
+    /// Applies a list response that was requested when ``changeCount`` was `since`. For objects that changed in the
+    /// cache since then, the newer version is kept. All other objects are taken from the list. Returns true if the list
+    /// revealed a change that no watch event had reported.
     @discardableResult
     mutating func replace(with list: KubernetesList, since: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
@@ -76,7 +80,8 @@ struct KubernetesCache: Sendable {
         for name in Set(objects.keys).union(fresh.keys) {
             let isUntouched = lastChangeByName[name, default: 0] <= since
             if let object = fresh[name] {
-                // ``evict(_:)`` records no version to compare with.
+                // Skip an object that was evicted after the list was requested. ``evict(_:)`` records no deletion
+                // version to compare with.
                 if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
                 if applyResponse(object, since: since), isUntouched { hasMissedChange = true }
             } else if isUntouched {
@@ -94,7 +99,8 @@ struct KubernetesCache: Sendable {
     /// Records that the watch has reached `version`.
     mutating func advance(to version: KeyVersion) { self.version = version }
 
-    /// Records that the server's history no longer includes the cached version, so a new list is required.
+    /// Records that the API server's event history no longer includes the cached resource version, so the objects must
+    /// be listed again.
     mutating func markHistoryLost() { version = nil }
 
     private mutating func recordChange(_ name: String) {

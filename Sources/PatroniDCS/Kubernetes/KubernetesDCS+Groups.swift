@@ -5,7 +5,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Requires an instance that belongs to no group. Its selector matches the objects of all groups.
+/// Reading all Citus groups requires a client that was created without a group, because only then does its label
+/// selector match the objects of all groups.
 extension KubernetesDCS: CitusGroupReader {
     func readGroups(by deadline: Moment) async throws(DCSError) -> [Int: Cluster] {
         try await readFromServer(watchedResources, by: deadline)

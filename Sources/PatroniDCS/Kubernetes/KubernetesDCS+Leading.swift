@@ -9,18 +9,18 @@ import PatroniPorts
 import PatroniSupport
 
 extension KubernetesDCS {
-    /// The EndpointSlices are rewritten, because another member might have been the leader in the meantime and they
-    /// might still point to it.
+    /// Tries to acquire the leader lock. On success the EndpointSlices are always rewritten, because they might still
+    /// point to another member that was the leader in the meantime.
     func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         invalidateRoute()
         return await claimLeaderLock(.race, by: deadline)
     }
 
-    /// An expired record that still names this member can be renewed, because no other member has been the leader
-    /// since.
+    /// Renews the leader lock. An expired lock that still names this member can be renewed, because no other member has
+    /// been the leader since.
     ///
-    /// The status is included in the same write, as in Patroni. This reduces conflicts with other writers of the object
-    /// and the number of watch events.
+    /// The cluster status is included in the same write, as in Patroni. This reduces conflicts with other writers of
+    /// the object and the number of watch events.
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
         guard let status else { return await claimLeaderLock(.renewal, by: deadline) }
         let outcome = await claimLeaderLock(
@@ -29,8 +29,8 @@ extension KubernetesDCS {
         return outcome
     }
 
-    /// The write to `/sync` decides the takeover. The member named in `/sync` is then allowed to overwrite another
-    /// member's leader record.
+    /// Takes the leader lock in a sealed failover. The conditional write to `/sync` decides which member wins. That
+    /// member is then allowed to overwrite the old leader's lock record.
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -53,8 +53,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Claims the leader lock. During a migration to a Lease there are two locks. The older one is taken first, because
-    /// the other members rely on it.
+    /// Acquires or renews the leader lock. During a migration to a Lease there are two lock objects. The previous one
+    /// (a ConfigMap or Endpoints) is taken first, because the other members rely on it.
     private func claimLeaderLock(
         _ claim: LeaderLockRequestKind, reporting report: [KubernetesMetadataEntry] = [], by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -62,8 +62,8 @@ extension KubernetesDCS {
             let outcome = await claimLockObject(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
-        // The older lock has already decided the claim. The main lock might not exist yet, so it is acquired as in a
-        // leader race.
+        // If this member has just renewed the previous lock object, it is the leader. The Lease might not exist yet, so
+        // acquire it as in a leader race instead of renewing it.
         let outcome = await claimLockObject(
             names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
         if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { invalidateRoute() }
@@ -116,9 +116,9 @@ extension KubernetesDCS {
     }
 
     /// Detects that another client changed the addresses in the leader's Endpoints, for example by applying a manifest
-    /// with empty Endpoints. It triggers an HA cycle immediately, which renews the lock and restores the addresses,
-    /// because clients cannot wait for the next one. This happens at most once per second, because a Service with a
-    /// selector overwrites the Endpoints repeatedly.
+    /// with empty Endpoints. It then triggers an HA cycle immediately, which renews the lock and restores the
+    /// addresses, because clients cannot wait for the next regular cycle. This happens at most once per second, because
+    /// a Service with a selector overwrites the Endpoints repeatedly.
     func detectMisroutedEndpoints(_ object: KubernetesObject, _ resource: KubernetesResource) {
         let lock = KubernetesObjectID(resource: resource, name: object.name)
         guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.olderLock,
@@ -130,7 +130,8 @@ extension KubernetesDCS {
         changeContinuation.yield(.leader(member))
     }
 
-    /// The older lock is released last, because the other members rely on it.
+    /// Releases the leader lock. During a migration to a Lease, the previous lock object is released last, because the
+    /// other members rely on it.
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         await clearRoute(by: deadline)
         let outcome = await releaseLockObject(names.mainLock, position, by: deadline)
@@ -181,8 +182,8 @@ extension KubernetesDCS {
         return await annotateLeaderObjects([KubernetesMetadataEntry("failsafe", value.text())], by: deadline)
     }
 
-    /// Writes annotations to the leader object. During a migration it writes to both lock objects, because members
-    /// might read either.
+    /// Writes annotations to the leader lock object. During a migration to a Lease it writes to both lock objects,
+    /// because members might read either.
     func annotateLeaderObjects(_ annotations: [KubernetesMetadataEntry], by deadline: Moment) async -> WriteOutcome {
         let outcome = await annotateLockObject(names.mainLock, annotations, by: deadline)
         guard outcome.isWritten, let older = names.olderLock else { return outcome }

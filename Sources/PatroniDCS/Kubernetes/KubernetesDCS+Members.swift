@@ -9,8 +9,9 @@ import PatroniPorts
 import PatroniSupport
 
 extension KubernetesDCS {
-    /// Writes only if something changed (DCS-157), or while Kubernetes considers this pod lost or terminating. In that
-    /// state, other members treat a pod without updates as dead.
+    /// Writes this member's status and labels to its pod if they have changed (DCS-157). While Kubernetes considers the
+    /// pod lost or terminating, it also writes a periodic heartbeat, because other members treat such a pod as dead if
+    /// it has no updates.
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await ensureConfigurationService(by: deadline)
         let isLeader = lockHolder == member.text

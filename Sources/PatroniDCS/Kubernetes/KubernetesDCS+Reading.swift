@@ -19,7 +19,8 @@ extension KubernetesDCS {
         return Cluster(keys: view.keys)
     }
 
-    /// A list request without a resource version is served by a quorum read from the API server's etcd.
+    /// Reads the cluster from the API server, bypassing the caches. The result is current, because a list request
+    /// without a resource version is served by a quorum read from the API server's etcd.
     func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         if !isControlClient { startWatching() }
         try await readFromServer(watchedResources, by: deadline)
@@ -33,8 +34,9 @@ extension KubernetesDCS {
         Task { await gateway.refreshServers(age: age, by: deadline) }
     }
 
-    /// Returns how long a watch can be idle before its cache is compared with the server. The leader writes once per HA
-    /// cycle, whereas pods change only occasionally.
+    /// Returns how long a watch can be idle before its cache is compared with the API server. The limit is short for
+    /// the leader lock, which is written once per HA cycle, and long for objects such as pods that change only
+    /// occasionally.
     private func maximumIdleTime(_ resource: KubernetesResource) -> Duration {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }
@@ -67,7 +69,8 @@ extension KubernetesDCS {
         processCacheChanges()
         if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
         guard let stream, let now = watches[resource], now.number == stream.number else { return }
-        // The server is reachable again, but the watch is still waiting to reconnect.
+        // The list request shows that the API server is reachable again, so restart a watch that is still waiting to
+        // reconnect.
         if now.isDisconnected { return restartWatch(resource) }
         guard now.isOpen else { return }
         if hadNews, stream.isOpen, stream.lastActivity != nil {

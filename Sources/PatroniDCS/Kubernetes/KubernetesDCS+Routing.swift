@@ -94,8 +94,9 @@ extension KubernetesDCS {
         return pod.podIPs.isEmpty ? [pod.podIP].compactMap { $0 } : pod.podIPs
     }
 
-    /// Writes the slices, and then checks them once per HA cycle, because the documented RBAC permissions do not
-    /// include watching them. It runs in the background, because lock operations must not wait for it.
+    /// Points the EndpointSlices at this member, and afterwards checks them once per HA cycle. They are polled because
+    /// the documented RBAC permissions do not include watching them. The work runs in the background, because leader
+    /// lock operations must not wait for it.
     func updateEndpointSlicesIfNeeded() {
         guard settings.leaderObject == .lease, routingTask == nil, !isClosed else { return }
         let addresses = ownAddresses
@@ -114,7 +115,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Discards the results of finished and running writes, because they no longer show where the slices point.
+    /// Forgets what was last written to the EndpointSlices, including writes in progress, because another member might
+    /// have changed the slices since.
     func invalidateRoute() {
         routeGeneration += 1
         lastRoute = nil
@@ -154,7 +156,8 @@ extension KubernetesDCS {
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
         if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }
         if stored.isSuccess ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
-        // A new leader that the cache does not show yet might have made the change.
+        // Verify that this member still holds the leader lock. The slice might have been changed by a new leader that
+        // the cache does not show yet.
         let current = try await fetch(names.mainLock, by: deadline)
         guard current.flatMap({ LeaderRecord($0.annotations).leader }) == member.text else { return }
         logger.warning(
@@ -162,8 +165,8 @@ extension KubernetesDCS {
         try await write(slice, by: deadline)
     }
 
-    /// After a migration to a Lease, the Endpoints that were the lock can still hold a former leader's address. Kubernetes
-    /// mirrors that address into another EndpointSlice of the same Service.
+    /// Removes a former leader's address from the Endpoints object that was the leader lock before a migration to a
+    /// Lease. Otherwise Kubernetes mirrors that address into another EndpointSlice of the same Service.
     private func clearFormerLockEndpoints(keeping addresses: [String], by deadline: Moment) async {
         let place = KubernetesObjectID(resource: .endpoints, name: names.service)
         guard names.olderLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
@@ -186,7 +189,7 @@ extension KubernetesDCS {
         var call = KubernetesRequest(
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
             body: slice.body(isNew: false), expectedStatuses: [.notFound])
-        // A family without addresses needs no slice.
+        // Create the slice if it does not exist, unless this address family has no addresses.
         guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else { return }
         call.method = .post
         call.path = KubernetesResource.endpointslices.path(namespace)

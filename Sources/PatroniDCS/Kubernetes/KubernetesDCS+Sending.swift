@@ -15,7 +15,7 @@ struct KubernetesWrite: Sendable {
     var subsets: JSON?
     /// The field manager under which the server records the write in `managedFields`, or nil for the default.
     var fieldManager: String?
-    /// See ``KubernetesRequest``.
+    /// Whether status 403 is retried until the deadline. See ``KubernetesRequest``.
     var retriesForbidden = false
 }
 
@@ -62,8 +62,8 @@ extension KubernetesDCS {
         return body
     }
 
-    /// Adds a truncation of an oversized history, written by Patroni or an earlier version, to any other write to its
-    /// object. Otherwise the configuration might not fit.
+    /// Returns the write extended so that it also truncates an oversized timeline history on the configuration object.
+    /// Patroni or an earlier version might have written such a history, and the configuration might not fit next to it.
     private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
         guard write.objectID == names.dataObject(names.configuration), let text = cached(write.objectID)?.annotations["history"],
             text.utf8.count > Self.maximumHistorySize * 2, !write.annotations.contains(where: { $0.name == "history" }),

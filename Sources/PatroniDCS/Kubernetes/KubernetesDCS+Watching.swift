@@ -1,5 +1,5 @@
-// Runs one watch per resource. A watch resumes where it stopped, and restarts from a list if the history was lost
-// (DCS-168).
+// Runs one watch per Kubernetes resource type. A watch resumes where it stopped. If the API server no longer has those
+// events, the objects are listed again first (DCS-168).
 
 import Logging
 import PatroniClusterModel
@@ -70,8 +70,9 @@ extension KubernetesDCS {
         startWatch(resource)
     }
 
-    /// Reloads all caches after resource versions have decreased. A watch that started from a version which the server
-    /// has not reached yet stays open but reports nothing. `current` is a resource that has just been listed.
+    /// Reloads all caches and restarts the watches after resource versions have decreased, as after an etcd restore.
+    /// Otherwise a watch that started from a version that the API server has not reached yet would stay open but report
+    /// nothing. `current` is a resource that has just been listed and needs no reload.
     func resynchronize(except current: KubernetesResource? = nil) {
         guard !watches.isEmpty else { return }
         logger.warning(
@@ -109,7 +110,8 @@ extension KubernetesDCS {
         guard isCurrent(resource, number) else { return nil }
         let began = time.now
         let deadline = began + max(.seconds(1), timings.retryTimeout / 3)
-        // The API server's etcd might have been restored during an outage, and a resumed watch would not report that.
+        // List the objects again after a disconnection. The API server's etcd might have been restored during the
+        // outage, and a resumed watch would not report that.
         let needsList = watches[resource]?.isDisconnected == true || caches[resource]?.version == nil
         watches[resource]?.isDisconnected = false
         do throws(DCSError) {
@@ -147,7 +149,8 @@ extension KubernetesDCS {
             let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
             watches[resource]?.notBefore = time.now + delay
             if refusal.errorStatus == .gone { handleLostHistory(resource) }
-            // A proxy reports an API server that is down with 5xx, and so does a server that is behind the requested version.
+            // Treat status 5xx as unreachable. It comes from a proxy whose API server is down, or from an API server
+            // that is behind the requested version.
             throw stream.status >= 500 ? DCSError(.unreachable, refusal.failure.explanation) : refusal.failure
         }
         watches[resource]?.isOpen = true

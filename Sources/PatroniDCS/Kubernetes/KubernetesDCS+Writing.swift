@@ -51,7 +51,8 @@ extension KubernetesDCS {
             if: version.map(WriteCondition.version) ?? .always, by: deadline)
     }
 
-    /// The configuration shares its object with other annotations, so the object can exist without it.
+    /// Writes the dynamic configuration if it is missing or unreadable. The check is on the annotation, because the
+    /// object also holds other annotations and can exist without the configuration.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesMetadataEntry("config", values.text())
         return await addAnnotation(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
@@ -72,8 +73,8 @@ extension KubernetesDCS {
         -> WriteOutcome
     {
         var annotations = list
-        // A write that changes nothing does not create a new version, but the leader rewrites its list in order to get
-        // one.
+        // Add a timestamp if the standby list is unchanged. The leader rewrites an unchanged list in order to get a new
+        // resource version, and Kubernetes creates none for a write that changes nothing.
         if let sync = cached(names.dataObject(names.sync)), annotations.areApplied(in: sync.annotations) {
             annotations.append(KubernetesMetadataEntry("confirmed", time.wallTime.iso8601()))
         }
@@ -97,8 +98,8 @@ extension KubernetesDCS {
         return await addAnnotation(annotation, over: { TimelineHistory(stored: $0) == last }, by: deadline)
     }
 
-    /// The size limit of the history in bytes. An object's annotations are limited to 256 KiB, most of which is
-    /// reserved for the configuration.
+    /// The size limit of the timeline history in bytes. An object's annotations are limited to 256 KiB, most of which
+    /// is reserved for the configuration.
     static let maximumHistorySize = 64 << 10
 
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome {
@@ -127,7 +128,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// All claims have the same value. If a response was lost, `managedFields` shows which member made the claim.
+    /// Claims the right to bootstrap the cluster by writing an empty `initialize` annotation. Every member writes the
+    /// same value, so if a response is lost, `managedFields` shows which member wrote it.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         await addAnnotation(KubernetesMetadataEntry("initialize", ""), as: initializeFieldManager, by: deadline) { found, mayBeOurs in
             if found.annotationsByManager[initializeFieldManager]?.contains("initialize") == true { return .written(found.version) }
@@ -156,12 +158,14 @@ extension KubernetesDCS {
 
     // MARK: Supporting objects
 
-    /// When kube-controller-manager starts, it deletes all Endpoints that have neither a Service nor this annotation. The
-    /// leader's Endpoints must not have it, because Kubernetes does not mirror annotated Endpoints into EndpointSlices.
+    /// The annotation that protects Endpoints from deletion. When kube-controller-manager starts, it deletes all
+    /// Endpoints that have neither a Service nor this annotation. The leader's Endpoints must not have it, because
+    /// Kubernetes does not mirror annotated Endpoints into EndpointSlices.
     static let protectionAnnotation = KubernetesMetadataEntry("control-plane.alpha.kubernetes.io/leader", "{}")
 
-    /// Adds ``protection`` to objects that Patroni or an older version created. Every member does this, because the leader
-    /// might be down or run one of those programs. Runs in the background, at most once per ttl.
+    /// Adds the annotation that protects Endpoints from deletion to objects that Patroni or an older version created.
+    /// Every member does this, because the leader might be down or run one of those programs. It runs in the
+    /// background, at most once per `ttl`.
     func protectEndpoints() {
         let exposed = names.endpointsWithoutTraffic.filter { place in
             cached(place).map { $0.annotations[Self.protectionAnnotation.name] == nil } ?? false
@@ -198,7 +202,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Pods and their annotations are not deleted (DCS-176), nor are the objects of other Citus groups (DCS-202).
+    /// Deletes the cluster's Kubernetes objects. Pods and their annotations are not deleted (DCS-176), nor are the
+    /// objects of other Citus groups (DCS-202).
     func deleteCluster(by deadline: Moment) async -> WriteOutcome {
         do throws(DCSError) {
             for resource in Set(watchedResources.filter { $0 != .pods }) {

@@ -31,7 +31,8 @@ actor KubernetesDCS: DCSClient {
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var watches: [KubernetesResource: KubernetesWatchState] = [:]
     var leader = ObservedLeader()
-    /// The holder of the older lock, which members also take during a migration to a Lease.
+    /// The holder of the previous lock object (a ConfigMap or Endpoints), which members also take during a migration to
+    /// a Lease.
     var olderLeader = ObservedLeader()
     /// The leader of each Citus group. Used only by the client that reads all groups.
     var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
@@ -39,25 +40,25 @@ actor KubernetesDCS: DCSClient {
     /// written since this member became the leader.
     var lastRoute: (addresses: [String], at: Moment)?
     var routingTask: Task<Void, Never>?
-    /// The number of calls to ``invalidateRoute()``. It distinguishes writes that started before a call from later
-    /// ones.
+    /// The number of calls to ``invalidateRoute()``. It identifies EndpointSlice writes that started before the latest
+    /// call, whose results are discarded.
     var routeGeneration = 0
-    /// The keys for which changes were last reported. It is nil until all caches are populated.
+    /// The keys as of the last change notification. It is nil until all caches are populated.
     var lastReportedKeys: [String: StoredKey]?
     var expiryAlarm: Task<Void, Never>?
     var isClosed = false
-    /// When the Endpoints were last found to point elsewhere while this member was the leader.
+    /// When the leader's Endpoints were last found to point to another address while this member was the leader.
     var lastMisroutedAt: Moment?
 
-    /// The field manager for this process's claims. It also distinguishes them from those of an earlier process with
-    /// the same member name.
+    /// The field manager name with which this process writes the `initialize` annotation. It is unique per process, so
+    /// that the write is not mistaken for that of an earlier agent process with the same member name.
     let initializeFieldManager: String
     /// The version that ``writeStatus`` last returned. It is returned again if the status is unchanged.
     var statusVersion: KeyVersion?
-    /// Whether the headless Service that preserves the configuration Endpoints exists or is not permitted to be created
-    /// (DCS-167).
+    /// Whether no further attempt is needed to create the headless Service that keeps the configuration Endpoints from
+    /// being deleted. It either exists or this member is not permitted to create it (DCS-167).
     var hasConfigurationService = false
-    /// The earliest time at which unprotected Endpoints are annotated again.
+    /// The earliest time for the next attempt to annotate Endpoints that kube-controller-manager might delete.
     var nextProtectionAttempt: Moment?
     var isRemovingStaleLabels = false
     var hasWarnedOfMissingLabel = false
@@ -112,8 +113,8 @@ actor KubernetesDCS: DCSClient {
     var lock: KubernetesObject? { cached(names.mainLock) }
     var olderLock: KubernetesObject? { names.olderLock.flatMap(cached) }
 
-    /// The leader, with the TTL measured on the local clock. While there are two locks, the holder of either one blocks
-    /// other members.
+    /// The holder of the leader lock, with the TTL measured on the local clock. During a migration to a Lease there are
+    /// two lock objects, and the holder of either one counts.
     var lockHolder: String? {
         leader.holder(at: time.now, ttl: timings.ttl) ?? olderLeader.holder(at: time.now, ttl: timings.ttl)
     }
@@ -173,7 +174,8 @@ actor KubernetesDCS: DCSClient {
     func memberPods(_ names: KubernetesNames) -> [KubernetesObject] {
         let (now, ttl) = (time.now, timings.ttl)
         return (caches[.pods]?.objects.values.filter { names.belongsToGroup($0) } ?? []).filter { pod in
-            // A single read cannot show how long a pod has gone without updates.
+            // patronictl reads only once and cannot tell how long a pod has gone without updates, so it judges by the
+            // pod's state alone.
             if isControlClient { return pod.disruption?.isDead(at: time.wallTime, ttl: ttl) != true }
             return pod.name == member.text || !podLiveness.hasExpired(pod.name, at: now, ttl: ttl)
         }

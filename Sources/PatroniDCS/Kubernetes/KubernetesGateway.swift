@@ -23,7 +23,8 @@ struct KubernetesRequest: Sendable {
 
 actor KubernetesGateway: DCSGateway {
     static let name = "kubernetes"
-    /// The timeout is divided among attempts in the same way as in Patroni (DCS-173).
+    /// The number of attempts per server that must fit before the deadline, with one server and with several. The
+    /// values are the same as in Patroni (DCS-173).
     static let attemptsPerServer = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
@@ -76,7 +77,8 @@ actor KubernetesGateway: DCSGateway {
         }
     }
 
-    /// If no server responded in the previous round, the server list is refreshed first.
+    /// Returns the API servers to try, in order. If no server responded in the previous round, the server list is
+    /// refreshed first.
     func candidates(isRetry: Bool, by deadline: Moment) async -> [KubernetesServer] {
         if isRetry { await refreshServers(age: .zero, by: deadline) }
         return servers.inOrder
@@ -109,8 +111,8 @@ actor KubernetesGateway: DCSGateway {
             used = open
             response = try await open.send(request(call, at: server), by: deadline)
         } catch {
-            // Other connections to this server might hang too, so they are dropped. That does not apply if the server
-            // has responded to another request in the meantime, or to connections opened since, because one slow
+            // Drop all connections to this API server, because they might hang too. Keep them if the server has
+            // responded to another request in the meantime, or if they were opened after this request. One slow
             // response must not cancel all other requests.
             let isAlive = lastResponseTimes[server].map { $0 > began } ?? false
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
@@ -165,7 +167,8 @@ actor KubernetesGateway: DCSGateway {
         guard let address = server.address else { return try HTTPTransport(tls: access.tls, time: time) }
         let host = server.url.dropFirst(server.url.firstRange(of: "://")?.upperBound.utf16Offset(in: server.url) ?? 0)
         let name = Endpoint.split(String(host), defaultPort: 443)?.host ?? String(host)
-        // With `bypass_api_service`, the address is the API server's published identity. With `tls-server-name` it is not.
+        // Accept a certificate for the IP address only with `bypass_api_service`, where the address is the API server's
+        // published identity. With `tls-server-name`, the certificate must match the name.
         return try HTTPTransport(
             tls: access.tls, addresses: [name: address], acceptsAddressCertificates: server != access.server, time: time
         )
@@ -185,8 +188,8 @@ actor KubernetesGateway: DCSGateway {
 
     // MARK: Switching servers
 
-    /// Disables the bypass, because the servers' certificates do not include the Service name and they are reachable
-    /// only through the Service.
+    /// Suspends `bypass_api_service`. The API servers' certificates do not include the Service name, so the servers can
+    /// be reached only through the Service.
     private func handleCertificateMismatch(_ reason: String) {
         guard servers.suspendBypass(at: time.now) else { return }
         logger.warning(

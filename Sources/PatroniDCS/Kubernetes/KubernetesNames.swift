@@ -65,12 +65,13 @@ struct KubernetesNames: Sendable, Hashable {
     var lockName: String { Self.lock(baseName, lockResource) }
     /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
     func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: resource, name: name) }
-    /// The additional lock that members hold during a migration to a Lease.
+    /// The previous leader lock object (a ConfigMap or Endpoints), which members hold in addition to the Lease during a
+    /// migration to a Lease.
     var olderLock: KubernetesObjectID? {
         guard usesLease, let olderLockResource else { return nil }
         return KubernetesObjectID(resource: olderLockResource, name: Self.lock(baseName, olderLockResource))
     }
-    /// The lock that every member uses.
+    /// The leader lock object that every member uses.
     var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lockName) }
 
     private static func lock(_ base: String, _ resource: KubernetesResource) -> String {
@@ -82,7 +83,8 @@ struct KubernetesNames: Sendable, Hashable {
     var configuration: String { "\(baseName)-config" }
     var failover: String { "\(baseName)-failover" }
     var sync: String { "\(baseName)-sync" }
-    /// The Endpoints that only store annotations. Empty with ConfigMaps.
+    /// The Endpoints objects that only store annotations and route no traffic. The list is empty if ConfigMaps are
+    /// used.
     var endpointsWithoutTraffic: [KubernetesObjectID] { usesEndpoints ? [sync, failover, configuration].map(dataObject) : [] }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
     var service: String { baseName }

@@ -11,13 +11,14 @@ struct KubernetesObject: Sendable, Hashable {
     /// `metadata.resourceVersion`.
     var version: KeyVersion
     var labels: [String: String]
-    /// The annotations. For a Lease they include its lock fields, under the annotation names that the other kinds use.
+    /// The object's annotations. For a Lease, the fields of its spec are included too, under the annotation names that
+    /// ConfigMap and Endpoints locks use.
     var annotations: [String: String]
-    /// Endpoints only.
+    /// The `subsets` of an Endpoints object, or nil for other kinds.
     var subsets: JSON?
-    /// Pods only.
+    /// The IP address of a pod, or nil for other kinds.
     var podIP: String?
-    /// One address of each family.
+    /// The IP addresses of a pod, one for each address family.
     var podIPs: [String] = []
     var hostname: String?
     var nodeName: String?
@@ -26,7 +27,8 @@ struct KubernetesObject: Sendable, Hashable {
     /// The names of the annotations that each field manager last wrote, from `managedFields`.
     var annotationsByManager: [String: Set<String>] = [:]
 
-    /// Fails if the JSON is not a complete object. Missing fields of foreign or malformed objects are not guessed.
+    /// Returns nil if the JSON has no name or resource version. Missing fields of foreign or malformed objects are not
+    /// guessed.
     init?(_ json: JSON) {
         guard let metadata = json["metadata"], let name = metadata["name"]?.string, !name.isEmpty,
             let version = metadata["resourceVersion"]?.string, !version.isEmpty
@@ -60,7 +62,8 @@ struct KubernetesObject: Sendable, Hashable {
         return mine < theirs
     }
 
-    /// After an etcd restore, versions are reused for different contents.
+    /// Returns whether both objects have the same version and contents. The version alone is not enough, because after
+    /// an etcd restore versions are reused for different contents.
     func isSameState(as other: KubernetesObject) -> Bool {
         version == other.version && uid == other.uid && annotations == other.annotations && labels == other.labels
     }
@@ -74,7 +77,7 @@ struct KubernetesObject: Sendable, Hashable {
 }
 
 extension KeyVersion {
-    /// False if either resource version is not numeric.
+    /// Returns whether this resource version is lower than `other`. Returns false if either version is not numeric.
     func precedes(_ other: KeyVersion) -> Bool { Optional(self).precedes(other) }
 }
 

@@ -2,26 +2,28 @@
 
 import PatroniSupport
 
-/// The address of the Service and, if it is bypassed, the servers behind it.
+/// The address of the `kubernetes` Service and, with `bypass_api_service`, the addresses of the API servers behind it.
 struct KubernetesServers: Sendable, Hashable {
     let service: KubernetesServer
     /// The servers to try.
     private(set) var candidates: [KubernetesServer]
     private(set) var current: KubernetesServer
     private(set) var bypass: Bypass
-    /// The resource that lists the servers. API servers before version 1.21 have no EndpointSlices.
+    /// The Kubernetes resource that lists the API servers. Versions before 1.21 have no EndpointSlices and use
+    /// Endpoints.
     private(set) var listingResource = KubernetesResource.endpointslices
 
     enum Bypass: Sendable, Hashable {
         case off
-        /// The bypass is enabled. `since` is when the list was last read, or nil if it has yet to be read.
+        /// `bypass_api_service` is enabled. `since` is when the API server list was last read, or nil if it has yet to
+        /// be read.
         case on(since: Moment?)
-        /// Permission to read the list was denied. The request is repeated later, because permissions can be granted at
-        /// run time.
+        /// Permission to read the API server list was denied. The request is repeated later, because permissions can be
+        /// granted at run time.
         case refused(until: Moment)
     }
 
-    /// How long to wait after a denial before requesting the list again.
+    /// How long to wait after a permission denial before requesting the API server list again.
     static let denialRetryInterval: Duration = .seconds(600)
 
     init(service: KubernetesServer, bypasses: Bool) {
@@ -63,7 +65,8 @@ struct KubernetesServers: Sendable, Hashable {
         var port: Int
     }
 
-    /// Suspends the bypass because the list cannot be used. Returns true if it was not already suspended.
+    /// Suspends `bypass_api_service` because the API server list cannot be used. Returns true if it was not already
+    /// suspended.
     mutating func suspendBypass(at now: Moment) -> Bool {
         let wasKnown = if case .refused = bypass { true } else { false }
         bypass = .refused(until: now + Self.denialRetryInterval)
@@ -78,8 +81,8 @@ struct KubernetesServers: Sendable, Hashable {
     /// Makes a server that has responded the first one to try.
     mutating func prefer(_ server: KubernetesServer) { current = server }
 
-    /// Makes a refresh of the list due after no server has responded. The refresh goes through the Service if
-    /// necessary.
+    /// Schedules a refresh of the API server list after no server has responded. The refresh goes through the Service
+    /// if necessary.
     mutating func scheduleRefresh() { if case .on = bypass { bypass = .on(since: nil) } }
 
     /// Returns the HTTPS addresses in an Endpoints or EndpointSlice object.

@@ -44,7 +44,8 @@ struct KubernetesView: Sendable {
         if let sync {
             let state = Self.texts(sync, ["leader", "quorum", "sync_standby"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
-            // One object holds both lists, so that Roles need no permission for another object name.
+            // The `/sync` state and the successor list share one object, so that RBAC Roles need no permission for
+            // another object name.
             keys[ClusterKey.successors] = StoredKey(
                 value: sync.annotations["successors"] ?? "{}", version: sync.version)
         }
@@ -55,7 +56,7 @@ struct KubernetesView: Sendable {
         return keys
     }
 
-    /// Returns nil if no status was ever reported.
+    /// Returns the `/status` value from the leader lock's annotations, or nil if no status was ever reported.
     private static func status(_ annotations: [String: String]) -> JSONObject? {
         var status = JSONObject()
         if let text = annotations["optime"] { status["optime"] = Int64(text).map(JSON.int) ?? .string(text) }
@@ -71,7 +72,8 @@ struct KubernetesView: Sendable {
 
 /// The annotations that are written for each key.
 enum KubernetesAnnotations {
-    /// Fields that are nil are left unchanged, and empty ones are deleted.
+    /// Returns the annotations for the cluster status. Fields that are nil are left unchanged, and empty ones are
+    /// deleted.
     static func status(_ status: ClusterStatus) -> [KubernetesMetadataEntry] {
         var out: [KubernetesMetadataEntry] = []
         if let position = status.position { out.append(KubernetesMetadataEntry("optime", String(position.number))) }
@@ -94,7 +96,7 @@ enum KubernetesAnnotations {
         ]
     }
 
-    /// An empty state leaves the object without annotations.
+    /// Returns the annotations for `/sync`. An empty state removes all of them.
     static func sync(_ state: SyncState) -> [KubernetesMetadataEntry] {
         let standbys = state.standbys.map(\.text).sorted().joined(separator: ",")
         return [

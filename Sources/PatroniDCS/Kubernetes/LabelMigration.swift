@@ -9,8 +9,9 @@ package struct SelectingService: Sendable, Hashable {
     package var selector: [String: String]
 }
 
-/// A label migration, in two steps that an administrator starts. While a Service selects the temporary label, whose
-/// values never change, the members can be restarted one at a time with new values for the role label.
+/// A change of the pods' role label values, in two steps that an administrator starts. First the Services select a
+/// temporary label, whose values never change. The members can then be restarted one at a time with new values for the
+/// role label, and the second step switches the Services back.
 package struct LabelMigration: Sendable {
     package enum Step: String, Sendable, CaseIterable {
         /// Switches the Services to the temporary label.

@@ -39,8 +39,8 @@ struct LeaderRecord: Sendable, Hashable {
     }
 }
 
-/// The last observed leader record and when it was first observed. It is valid for its TTL from that time, so the
-/// clocks of other hosts are irrelevant.
+/// The last observed leader lock record and when it was first observed. The lock is valid for its TTL from that local
+/// time, so the clocks of other hosts are irrelevant.
 struct ObservedLeader: Sendable, Hashable {
     private(set) var record = LeaderRecord([:])
     private(set) var firstObservedAt: Moment?

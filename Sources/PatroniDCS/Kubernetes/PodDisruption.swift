@@ -1,5 +1,5 @@
-// Tracks pods that Kubernetes considers lost or terminating. Unlike a key with a session, a pod object outlives its
-// agent. Performs no I/O.
+// Tracks pods that Kubernetes considers lost or terminating. This is necessary because a pod object outlives its agent,
+// unlike a DCS key that is attached to a session. Performs no I/O.
 
 import PatroniSupport
 
@@ -48,8 +48,8 @@ enum PodDisruption: Sendable, Hashable {
     }
 }
 
-/// Tracks when the agents of disrupted pods last wrote. Such an agent keeps writing heartbeats, and it remains a member
-/// for as long as it does.
+/// Tracks when the agents of lost or terminating pods last wrote to their pod. An agent that is still running keeps
+/// writing heartbeats, and it remains a member for as long as it does.
 struct PodLivenessTracker: Sendable {
     private struct LastUpdate: Sendable, Hashable {
         var disruption: PodDisruption
@@ -75,7 +75,8 @@ struct PodLivenessTracker: Sendable {
         lastUpdates = seen
     }
 
-    /// Returns true once a member key attached to a session would have expired.
+    /// Returns whether the pod no longer counts as a member. That is the case once it has been without updates for as
+    /// long as a member key in another DCS would take to expire.
     func hasExpired(_ name: String, at now: Moment, ttl: Duration) -> Bool {
         guard let sighting = lastUpdates[name] else { return false }
         return switch sighting.disruption {

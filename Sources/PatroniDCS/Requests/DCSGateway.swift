@@ -44,8 +44,8 @@ extension DCSGateway {
                     isFirst = true
                 case .send(let server, let end):
                     let response = try await send(server, end)
-                    // A response from the first server changes nothing, because a concurrent request might have found a
-                    // better server since.
+                    // Change the preferred server only if the first one failed. Preferring the first server again could
+                    // undo a switch that a concurrent request has made in the meantime.
                     if !isFirst { prefer(server) }
                     return RetriedResponse(value: response, wasRepeated: attempts.mightHaveBeenApplied)
                 case .wait(let pause, let least):

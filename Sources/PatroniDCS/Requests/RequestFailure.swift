@@ -4,11 +4,12 @@
 import PatroniClusterModel
 import PatroniHTTP
 
-/// A definite response: the server either applied the request or reported a failed condition.
+/// A DCS server's response after any retries. The server either applied the request or reported a failed condition.
 @dynamicMemberLookup
 struct RetriedResponse<Response: Sendable>: Sendable {
     var value: Response
-    /// Whether an earlier attempt of the same request might have been applied and might explain this response.
+    /// Whether an earlier attempt of the same request might have been applied. If so, a failed condition might have
+    /// been caused by that attempt.
     var wasRepeated: Bool
 
     subscript<Part>(dynamicMember part: KeyPath<Response, Part>) -> Part { value[keyPath: part] }

@@ -8,7 +8,8 @@ import PatroniSupport
 /// Retries in rounds that try each server once, with growing delays between rounds (DCS-055).
 struct RetrySchedule<Server: Sendable>: Sendable {
     enum Step: Sendable {
-        /// Start a round with the servers that are found by this time. The remaining time is reserved for the requests.
+        /// Start a new round by discovering the servers, which must finish by this time. The remaining time is reserved
+        /// for the requests.
         case findServers(by: Moment)
         case send(Server, until: Moment)
         /// No server responded in this round. Members add jitter to the delay, so that they do not all retry at once.
@@ -29,13 +30,13 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     private(set) var mightHaveBeenApplied = false
     private var permanentFailure: DCSError?
     private var failure: DCSError?
-    /// Whether the last attempt had so little time that its failure is no evidence about the server.
+    /// Whether the last attempt had so little time that its failure says nothing about the server's health.
     private var wasLastAttemptTooShort = false
     private var requestedDelay: Duration = .zero
 
-    /// `tries` gives the number of attempts per server that must fit before the deadline, for one server, two servers,
-    /// and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up the whole
-    /// timeout.
+    /// `attemptsPerServer` gives the number of attempts per server that must fit before the deadline, for one server,
+    /// two servers, and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up
+    /// the whole timeout.
     init(attemptsPerServer: [Int], isUrgent: Bool = true, by deadline: Moment) {
         (self.attemptsPerServer, self.isUrgent, self.deadline) = (attemptsPerServer, isUrgent, deadline)
     }
@@ -46,8 +47,8 @@ struct RetrySchedule<Server: Sendable>: Sendable {
             remainingServers = nil
             failedRounds += 1
             defer { requestedDelay = .zero }
-            // Half of the remaining time is reserved for more attempts, whatever delay a busy server requests, because
-            // a lease might expire at the deadline.
+            // Wait at most half of the remaining time, even if a busy server requests a longer delay. The other half is
+            // reserved for more attempts, because the leader's lease might expire at the deadline.
             return .wait(
                 .backoff(after: failedRounds, isUrgent: isUrgent), atLeast: min(requestedDelay, (deadline - now) / 2))
         }
@@ -81,7 +82,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     }
 
     private mutating func record(_ failure: DCSError, _ wait: Duration?) {
-        // An attempt that was cut short must not hide an earlier, more informative failure.
+        // An attempt that had too little time must not replace an earlier, more informative failure.
         if !wasLastAttemptTooShort || self.failure == nil { self.failure = failure }
         requestedDelay = wait ?? .zero
     }

@@ -29,8 +29,8 @@ actor Exhibitor {
         http = try HTTPTransport(time: time)
     }
 
-    /// Returns immediately if any servers are known, and polls in the background. Returns nil if Exhibitor has never
-    /// responded.
+    /// Returns the ZooKeeper servers, and polls Exhibitor in the background if a poll is due. It waits for the poll
+    /// only if no server is known yet. Returns nil if Exhibitor has never responded.
     func servers(by deadline: Moment) async -> [Endpoint]? {
         if nextPoll.map({ time.now >= $0 }) ?? true, !isPolling {
             isPolling = true

@@ -7,8 +7,8 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// One connection. A request that times out closes it, because a late response would be mistaken for that of the next
-/// request.
+/// One network connection to a ZooKeeper server. A request that times out closes the connection, because a late
+/// response would be mistaken for that of the next request.
 final class ZooKeeperChannel: Sendable {
     private struct PendingBatch {
         var outstandingCount: Int
@@ -27,7 +27,7 @@ final class ZooKeeperChannel: Sendable {
     }
 
     let server: Endpoint
-    /// One element represents all events that have not been handled yet.
+    /// Yields when a watch event arrives. Events that have not been handled yet are merged into one element.
     let events: AsyncStream<Void>
     private let eventContinuation: AsyncStream<Void>.Continuation
     private let time: any TimeSource

@@ -28,9 +28,10 @@ final class ZooKeeperConnection: Sendable {
         self.settings = settings
     }
 
-    /// Resumes `session`, or creates one that lasts for `ttl`. Returns nil if the session has expired.
+    /// Resumes `session`, or creates a session that lasts for `ttl`. Returns nil if the session has expired.
     ///
-    /// The ZooKeeper leader is informed before the response is sent, and it measures the TTL from that time.
+    /// The server informs the leader of the ZooKeeper ensemble before it responds, and that leader measures the TTL
+    /// from then on.
     static func open(
         _ line: ZooKeeperChannel, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
         by deadline: Moment
@@ -88,7 +89,8 @@ final class ZooKeeperConnection: Sendable {
     /// Yields when a watched node changes. The stream ends with the connection.
     var events: AsyncStream<Void> { channel.events }
 
-    /// Returns successful responses and errors about a node's existence or version. Throws all other errors.
+    /// Sends the requests and returns their responses, including errors about a node's existence or version. Throws for
+    /// all other errors.
     func send(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperResponse] {
         let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.aclEntries) }
         var responses: [ZooKeeperResponse] = []
@@ -102,7 +104,7 @@ final class ZooKeeperConnection: Sendable {
                 throw .refused(
                     DCSError(
                         .denied, "zookeeper \(channel.server): it refuses us: check auth_data, cert and set_acls"))
-            // The next connection determines the state of the session.
+            // Close the connection. The next connection attempt shows whether the session is still valid.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
                 channel.close()
                 throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(response.error)"))

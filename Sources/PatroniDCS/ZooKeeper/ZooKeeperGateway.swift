@@ -9,8 +9,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// All requests share the connection that holds the session. The server is therefore chosen by ``open(by:)`` from
-/// `serverIndex`, not by the retry loop.
+/// The ZooKeeper client. All requests share the one connection that holds the session. The server is therefore chosen
+/// by ``open(by:)`` from `serverIndex`, and not by the retry loop as for other DCS types.
 actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
     static let attemptsPerServer = [2]
@@ -20,7 +20,8 @@ actor ZooKeeperGateway: DCSGateway {
     private let connector: MessageConnector
     private let exhibitor: Exhibitor?
     private var servers: [Endpoint]
-    /// Selects the server. It is incremented when the server fails.
+    /// The index of the ZooKeeper server to connect to, modulo the number of servers. It is incremented when that
+    /// server fails.
     private var serverIndex: Int
     private var current: Endpoint?
     private(set) var serverSwitchCount = 0
@@ -28,7 +29,8 @@ actor ZooKeeperGateway: DCSGateway {
     private var connection: ZooKeeperConnection?
     private var session: ZooKeeperSession?
     private var ttl = DCSTimings().ttl
-    /// Whether keys might be attached to the session. It must then outlive this process, which might be restarting.
+    /// Whether keys might be attached to the session. If so, the session is not closed on exit, so that the keys
+    /// survive an agent restart.
     private var mustKeepSession = false
     private var isOpening = false
 
@@ -59,16 +61,17 @@ actor ZooKeeperGateway: DCSGateway {
         }.value
     }
 
-    /// Renews the session by reconnecting, because only then does the response prove that the ZooKeeper leader has seen
-    /// the renewal. For other requests, the connected server informs the leader later, or never if it is isolated, and
-    /// the leader might expire a session that this client considers valid.
+    /// Renews the session by reconnecting. Only the response to a connection request proves that the leader of the
+    /// ZooKeeper ensemble has seen the renewal. For other requests, the connected server informs that leader later, or
+    /// never if it is isolated. The leader might then expire a session that this client considers valid.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
         try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await acquireConnectionLock(by: end)
             defer { isOpening = false }
-            // Requests still pending on the old connection would receive no response.
+            // Wait briefly for pending requests, because they would receive no response once the old connection is
+            // closed.
             let drainDeadline = time.now + (end - time.now) / 4
             while let connection, !connection.isIdle, time.now < drainDeadline {
                 await time.sleep(until: time.now + .milliseconds(1))
@@ -81,7 +84,8 @@ actor ZooKeeperGateway: DCSGateway {
 
     // MARK: Requests
 
-    /// Sends requests. The result is nil if `session`, in which they had to be sent, has expired.
+    /// Sends requests. If `session` is given, they are sent only in that session, and the result is nil if it has
+    /// expired.
     func send(
         _ requests: [ZooKeeperRequest], in session: String? = nil, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> RetriedResponse<[ZooKeeperResponse]?> {

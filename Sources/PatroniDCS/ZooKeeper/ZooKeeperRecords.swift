@@ -56,7 +56,7 @@ struct RecordReader: Sendable {
     }
 }
 
-/// A node's metadata.
+/// The metadata of a ZooKeeper node (its `Stat` structure).
 struct NodeState: Sendable, Hashable {
     /// The IDs of the transactions that created the node and that last modified it.
     var creationZxid: Int64
@@ -81,7 +81,8 @@ struct NodeState: Sendable, Hashable {
         ephemeralOwner = try reader.long()
         _ = try reader.int()
         let children = Int64(try reader.int())
-        // The changes are creations plus deletions, and the children are creations minus deletions.
+        // Derive the number of creations: `childChanges` is creations plus deletions, and `children` is creations minus
+        // deletions.
         childCreations = (childChanges + children) / 2
         childrenChangeZxid = try reader.long()
     }

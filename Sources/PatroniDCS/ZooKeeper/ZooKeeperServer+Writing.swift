@@ -42,7 +42,7 @@ extension ZooKeeperServer {
     private func readNodes(for write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
     {
         let keys = Set(write.operations.compactMap(\.key) + [write.key]).map(path)
-        // The directory is read before the key, so that a key created in between counts as a change (see
+        // Read the directories before the keys. A key that is created in between then makes the transaction fail (see
         // `preconditions`).
         let directories = Set([directory] + keys.flatMap(directoriesAbove)).sorted()
         let paths = directories + keys
@@ -129,13 +129,16 @@ extension ZooKeeperServer {
         return changes
     }
 
-    /// Returns operations that make the transaction fail if the conditional key is not the node that was read.
+    /// Returns operations that make the transaction fail unless the key with the condition is still the same node that
+    /// was read.
     ///
-    /// The version alone is not sufficient, because every node starts with the same version. Between the read and the
-    /// transaction, the leader key might expire with its session and another member might re-create it. Replacing that
-    /// key would cause split-brain. In that case one more node has been created in the directory, and the server
-    /// numbers sequential nodes by that count. The transaction therefore creates a sequential node and deletes it by
-    /// the expected number, which fails if the number differs.
+    /// The node version alone is not sufficient, because every new node starts with the same version. Between the read
+    /// and the transaction, the leader key might expire with its session and another member might re-create it.
+    /// Replacing that key would cause split-brain.
+    ///
+    /// A re-creation increases the count of nodes ever created in the directory, and ZooKeeper numbers sequential nodes
+    /// by that count. The transaction therefore creates a sequential node and deletes it by the expected number, which
+    /// fails if the count has changed.
     private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.key)]?.state else { return [] }
         let check = ZooKeeperChange.check(path(write.key), version: state.version)
@@ -148,8 +151,8 @@ extension ZooKeeperServer {
     }
 }
 
-/// Patroni watches the list of members but not their values. A member therefore re-creates its key when the value
-/// changes in a way that the leader must notice (DCS-135).
+/// Decides when a member must re-create its key instead of updating it. Patroni watches the list of members but not
+/// their values, so only a re-creation makes the leader notice a change (DCS-135).
 enum MemberKeyChange {
     private static let significantFields = ["state", "tags", "version", "checkpoint_after_promote"]
 

@@ -11,7 +11,7 @@ final class ZooKeeperServer: KeyServer {
     let dcsType = "zookeeper"
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
-    /// Constant, because this backend does not track the leader of its servers.
+    /// Always zero, because this backend does not track leader elections among the ZooKeeper servers.
     let term = 0
     let gateway: ZooKeeperGateway
     private let time: any TimeSource
@@ -42,9 +42,9 @@ final class ZooKeeperServer: KeyServer {
     // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
-        // A check that changes nothing is still a transaction, even if the node does not exist. A quorum has therefore
-        // agreed to it, and the responding server has caught up with it. It uses the cluster directory, because access
-        // to other nodes might be denied.
+        // For a quorum read, start with a transaction that only checks a node. Even if the node does not exist, the
+        // transaction goes through a quorum, and the responding server has caught up with it. The check uses the
+        // cluster directory, because access to other nodes might be denied.
         let first: ZooKeeperRequest =
             isNewest ? .change([.check(directory, version: ZooKeeperChange.anyVersion)]) : .state(directory)
         return try await read(first, watch: false) { requests throws(DCSError) in
@@ -98,7 +98,8 @@ final class ZooKeeperServer: KeyServer {
 
     // MARK: Watching
 
-    /// Uses a separate connection, because the one that holds the session is replaced at each renewal.
+    /// Watches the cluster's nodes on a separate connection, because the connection that holds the session is replaced
+    /// at each renewal.
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {

@@ -5,8 +5,8 @@ import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// The keys at one revision. Events are applied in revision order, and events already covered by a direct read are
-/// skipped.
+/// A cache of the cluster's keys at one DCS revision. Watch events are applied in revision order, and events already
+/// covered by a direct read are skipped.
 package struct KeyCache: Sendable {
     package private(set) var keys: [String: StoredKey] = [:]
     /// ``keys`` includes all changes up to this revision. It is nil before the first read.
@@ -14,14 +14,14 @@ package struct KeyCache: Sendable {
     /// The highest revision seen in this client's own writes and reads. A cache older than this is not used.
     package private(set) var minimumRevision: Int64 = 0
     /// The last time at which the cache was known to be complete. It is nil if no watch is running or if nothing has
-    /// been read since the watch started. Events do not advance it, because a host that was frozen receives old events
-    /// when it resumes.
+    /// been read since the watch started. Watch events do not advance it, because a host that was frozen receives old
+    /// events when it resumes.
     package private(set) var confirmedAt: Moment?
 
     package init() {}
 
-    /// Returns whether the cache can replace a read: the stream is open, a server confirmed the cache within `age`, and
-    /// no known write is missing.
+    /// Returns whether the cache can be used instead of a read. That requires an open watch, a confirmation by a DCS
+    /// server within `age`, and that no known write is missing.
     package func isFresh(_ now: Moment, within age: Duration) -> Bool {
         guard let confirmedAt, let revision else { return false }
         return now - confirmedAt <= age && revision >= minimumRevision
@@ -53,14 +53,14 @@ package struct KeyCache: Sendable {
         self.revision = max(own, revision)
     }
 
-    /// Records that a new stream continues exactly where the previous one stopped. No event is missing, but the cache
-    /// is not yet confirmed.
+    /// Records that a new watch continues exactly where the previous one stopped. No event is missing, but the cache is
+    /// not fresh until a DCS server confirms it.
     package mutating func resume() { if revision != nil { confirmedAt = confirmedAt ?? Moment(nanoseconds: 0) } }
 
     /// Marks the cache as unconfirmed because the stream has ended or might have ended.
     package mutating func markUnconfirmed() { confirmedAt = nil }
 
-    /// Invalidates the cache because the servers no longer have the history that the stream requires.
+    /// Invalidates the cache because the DCS servers no longer have the events that the watch needs in order to resume.
     package mutating func invalidate() {
         revision = nil
         confirmedAt = nil

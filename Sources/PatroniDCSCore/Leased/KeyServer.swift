@@ -14,16 +14,16 @@ package protocol KeyServer: Sendable {
     var capabilities: DCSCapabilities { get }
     /// Increases whenever the client switches to another server.
     var serverSwitchCount: Int { get async }
-    /// Increases when the DCS servers elect a new leader or are replaced by another cluster. Earlier responses from a
-    /// single server are then no longer evidence that the cache is current.
+    /// Increases when the DCS servers elect a new leader or are replaced by another DCS cluster. After such a change,
+    /// earlier responses from a single server no longer prove that the key cache is current.
     var term: Int { get async }
     /// Whether the cache can be validated without reading all keys. This requires that a renewal response includes the
     /// DCS revision and that ``checkForChanges(after:isUrgent:by:)`` is cheap.
     var supportsCacheValidation: Bool { get }
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant
-    /// Renews the session, or returns nil if it has expired. A server might respond without a quorum: if its disk
-    /// hangs, it keeps renewing sessions that the other servers have expired.
+    /// Renews the session, or returns nil if it has expired. Success does not prove that a quorum agrees: a DCS server
+    /// whose disk hangs keeps renewing sessions that the other servers have expired.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant?
@@ -46,7 +46,7 @@ package protocol KeyServer: Sendable {
 }
 
 extension KeyServer {
-    /// The default implementation, for a DCS that can only return all keys.
+    /// The default implementation reads all keys, for a DCS that has no cheaper way to check for changes.
     package func checkForChanges(
         after revision: Int64, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> KeyChangeCheck {
@@ -69,7 +69,7 @@ package typealias KeyChangeCheck = (hasNews: Bool, count: Int, revision: Int64)
 
 /// Operations that are applied atomically if one key meets a condition.
 package struct KeyWrite: Sendable, Hashable {
-    /// The key that must meet the condition. A rejection includes its current state.
+    /// The key that must meet the condition. If the write is rejected, the result includes this key's current state.
     package var key: String
     package var condition: WriteCondition
     package var operations: [Operation]

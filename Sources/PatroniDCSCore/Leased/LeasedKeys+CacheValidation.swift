@@ -6,7 +6,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A server's revision, from the response to a request that was sent at `moment`.
+/// A DCS server's revision, from the response to a request that was sent at `moment`.
 struct ObservedRevision: Sendable, Hashable {
     var revision: Int64
     var sentAt: Moment
@@ -14,10 +14,10 @@ struct ObservedRevision: Sendable, Hashable {
     var cachedRevision: Int64
 }
 
-/// Records that the cache includes the result of a quorum read.
+/// Records when a quorum read last confirmed that the key cache was complete.
 struct QuorumConfirmation: Sendable, Hashable {
     var moment: Moment
-    /// The term of the DCS servers at `moment`.
+    /// The term of the DCS servers, which changes with each of their elections, at the time of the quorum read.
     var term: Int
 }
 
@@ -35,19 +35,20 @@ extension LeasedKeys {
         return leader.session != session.id && leader.version != acquiredLeaderVersion
     }
 
-    /// Renews the session of a non-leader before a read if renewal is due, because the response confirms the cache. The
-    /// leader renews immediately after reading.
+    /// Before a read, renews the session of a non-leader if renewal is due, because the revision in the response shows
+    /// whether the key cache is current. The leader skips this, because it renews immediately after reading.
     func confirmWithSession(by deadline: Moment) async {
         guard cache.confirmedAt != nil, session.id != nil, !isLeader else { return }
         // Use at most half of the remaining time, because a server might be able to serve reads but not renewals.
         _ = try? await session(by: time.now + (deadline - time.now) / 2)
     }
 
-    /// Compares the cache with the revision from the last renewal. If other clusters write to the same DCS, a small
-    /// request verifies that their writes do not affect this cluster.
+    /// Compares the key cache with the DCS revision from the last session renewal. If other clusters write to the same
+    /// DCS, the revision advances anyway, and a small request verifies that this cluster's keys are unchanged.
     func validateCache(by deadline: Moment) async throws(DCSError) {
         guard let seen = observedRevision.take(), isStreaming, cache.confirmedAt != nil else { return }
-        // Either the server is lagging or the DCS cluster was rebuilt. The next read determines which.
+        // The DCS server reported an older revision than the cache had. Either that server is lagging or the DCS
+        // cluster was rebuilt, and the next read determines which.
         if seen.revision < seen.cachedRevision { return cache.markUnconfirmed() }
         if await hasRecentQuorumConfirmation() {
             if (cache.revision ?? 0) < seen.revision { await time.sleep(until: time.now + Self.eventGracePeriod) }
@@ -56,9 +57,9 @@ extension LeasedKeys {
         _ = try await newestKeys(by: deadline)
     }
 
-    /// Returns whether the last quorum confirmation is still valid. A server whose disk hangs confirms the cache but
-    /// never reports a change. Non-leaders therefore perform a quorum read periodically, and whenever the DCS leader
-    /// changes.
+    /// Returns whether the key cache was confirmed by a quorum read recently enough. A DCS server whose disk hangs
+    /// keeps reporting an old revision, so a stale cache would appear current. Non-leaders therefore perform a quorum
+    /// read periodically, and whenever the DCS servers elect a new leader.
     private func hasRecentQuorumConfirmation() async -> Bool {
         guard let quorumConfirmation, time.now - quorumConfirmation.moment < session.timings.ttl * 10 else { return false }
         return await server.term == quorumConfirmation.term
@@ -66,7 +67,8 @@ extension LeasedKeys {
 
     /// Returns the keys according to a quorum. Usually a small request is enough to show that the cache is complete.
     func newestKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
-        // The watch event might still be in transit.
+        // If the cache is behind the last observed revision, wait briefly, because the watch event might still be in
+        // transit.
         if let seen = observedRevision.take(), (cache.revision ?? 0) < seen.revision {
             await time.sleep(until: time.now + Self.eventGracePeriod)
         }
@@ -80,7 +82,8 @@ extension LeasedKeys {
     /// key was written and the number of keys is the same, no key was deleted either.
     private func unchangedKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey]? {
         let term = await server.term
-        // After a change of term, the same revision can contain different keys.
+        // After the DCS servers' term has changed, the same revision can contain different keys, so a full read is
+        // required.
         guard term == quorumConfirmation?.term else { return nil }
         let (keys, base) = (cache.keys, cache.revision ?? 0)
         let (sent, number) = (time.now, streamNumber)

@@ -9,7 +9,8 @@ import PatroniSupport
 extension LeasedKeys {
     package func session(by deadline: Moment) async throws(DCSError) -> String {
         let session = try await keepSessionAlive(isForced: false, by: deadline)
-        // A write does not depend on the cache. If this check fails, the next read queries a server.
+        // Ignore a failed cache validation. A write does not depend on the cache, and the next read will query a DCS
+        // server.
         try? await validateCache(by: deadline)
         return session
     }
@@ -79,8 +80,8 @@ extension LeasedKeys {
 
     private static var maximumRenewalAttempts: Int { 5 }
 
-    /// Confirms a leader key that was written under a previously renewed session. The lock is valid for the granted
-    /// time only if the DCS is still in `term`. Otherwise the session is renewed again.
+    /// Confirms the leader lock after the leader key was written. The session was renewed before that write, and the
+    /// renewal counts only if the DCS servers are still in the same `term`. Otherwise the session is renewed again.
     private func confirmAcquisition(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
         -> LeaderLockResponse
     {
@@ -168,15 +169,16 @@ extension LeasedKeys {
         return .unknown(DCSError(.unavailable, "\(dcsType): the new session is lost already"))
     }
 
-    /// Deletes the leader key only at its current version. The request might arrive after the caller has timed out. By
-    /// then this member might hold the lock again, and an unconditional delete would release the lock of a running
-    /// primary.
+    /// Deletes the leader key, conditional on its current version. The condition is needed because the request might
+    /// arrive after the caller has timed out. By then this member might hold the lock again, and an unconditional
+    /// delete would release the lock of a running primary.
     package func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome {
         let operations =
             keys.map { KeyWrite.Operation.put($0.key, $0.value, session: nil) } + [.delete(ClusterKey.leader)]
-        // No key has version -1, so the write is rejected and the rejection includes the actual version.
+        // If the leader key's version is unknown, use -1. No key has that version, so the write is rejected and the
+        // rejection includes the actual version.
         var version = acquiredLeaderVersion ?? KeyVersion(-1)
         do throws(DCSError) {
             for _ in 0..<4 {

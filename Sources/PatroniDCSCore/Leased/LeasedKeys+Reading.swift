@@ -19,7 +19,8 @@ extension LeasedKeys {
             await time.sleep(until: time.now + .milliseconds(2))
         }
         await confirmWithSession(by: deadline)
-        // The leader renews immediately after this read, which either confirms the cache or shows that it is stale.
+        // Use a fresh cache. This is safe for the leader too, because it renews its lock immediately after this read,
+        // which either confirms the cache or shows that it is stale.
         if cache.isFresh(time.now, within: session.renewalInterval + .seconds(2)) { return cache.keys }
         return try await readFromServer(by: deadline)
     }
@@ -35,7 +36,8 @@ extension LeasedKeys {
         var term = await server.term
         var read = try await read(isNewest: isNewest, by: deadline)
         if read.revision < max(least, known), !isNewest {
-            // This server is behind a revision already seen, or has a different history. A quorum read resolves this.
+            // This DCS server is behind a revision that this client has already seen, or its cluster was rebuilt.
+            // Repeat the read as a quorum read.
             (sent, isNewest) = (time.now, true)
             term = await server.term
             read = try await self.read(isNewest: true, by: deadline)
@@ -62,8 +64,8 @@ extension LeasedKeys {
         return reading
     }
 
-    /// Restarts the watch unless it soon reports the changes that a read has revealed. Such a stream has failed without
-    /// being closed.
+    /// Restarts the watch unless it soon reports the changes that a direct read has revealed. A watch that stays silent
+    /// about them has failed without being closed.
     private func restartWatchIfStalled() {
         let (number, heard) = (streamNumber, receivedMessageCount)
         Task {
@@ -115,7 +117,7 @@ extension LeasedKeys {
         var receivedMessage = false
         do throws(DCSError) {
             if cache.revision == nil {
-                // After a gap in the history, only a quorum read is reliable.
+                // Fill the cache before watching. After watch events have been lost, only a quorum read is reliable.
                 _ = try await readFromServer(isNewest: quorumConfirmation != nil, by: deadline)
                 guard number == streamNumber else { return 0 }
             }

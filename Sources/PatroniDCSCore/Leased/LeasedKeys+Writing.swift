@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension LeasedKeys {
-    /// Sends a write. If it is rejected but an earlier attempt might have been applied, `found` determines the outcome
-    /// from the current state of the key.
+    /// Sends a write. If it is rejected but an earlier attempt might have been applied, the `found` closure determines
+    /// the outcome from the current state of the key.
     func performWrite(
         underSession: Bool = false, by deadline: Moment, _ make: (_ session: String?) -> KeyWrite,
         found judge: (ExistingKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }

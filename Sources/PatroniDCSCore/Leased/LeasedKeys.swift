@@ -6,8 +6,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The key backend for a DCS with sessions, revisions and a change history. The simulator runs the same client against
-/// a model of the servers.
+/// The key backend for a DCS with sessions, revisions and watches, such as etcd, Consul or ZooKeeper. The simulator
+/// runs the same client against a model of the DCS servers.
 package actor LeasedKeys: KeyBackend {
     package nonisolated let dcsType: String
     package nonisolated var capabilities: DCSCapabilities { server.capabilities }
@@ -23,18 +23,19 @@ package actor LeasedKeys: KeyBackend {
     /// The version of the leader key when this process last acquired it.
     var acquiredLeaderVersion: KeyVersion?
     var cache = KeyCache()
-    /// The revision from the last renewal. It is cleared once the cache has been compared with it.
+    /// The DCS revision from the last session renewal. It is cleared once the cache has been compared with it.
     var observedRevision: ObservedRevision?
     /// The last comparison of the cache with a quorum read.
     var quorumConfirmation: QuorumConfirmation?
     var watchTask: Task<Void, Never>?
-    /// The sequence number of the current stream. Messages from earlier streams are ignored.
+    /// The sequence number of the current watch stream. Messages from earlier streams are ignored.
     var streamNumber = 0
     /// Whether a server has accepted the current stream and the stream has not ended.
     var isStreaming = false
-    /// The number of messages with events, across all streams.
+    /// The number of watch messages that contained events, across all watch streams.
     var receivedMessageCount = 0
-    /// The value of the server's `generation` when the stream was opened.
+    /// The client's count of DCS server switches when the watch was opened. The watch is restarted when the count
+    /// changes.
     var serverSwitchCountAtWatchStart = 0
     var isClosed = false
 
@@ -61,7 +62,7 @@ package actor LeasedKeys: KeyBackend {
         await performWrite(underSession: underSession, by: deadline) { session in
             KeyWrite(key, if: condition, [.put(key, value, session: session)])
         } found: { found, session in
-            // If the key matches, an earlier attempt succeeded and its response was lost.
+            // If the key already has this value and session, an earlier attempt succeeded and its response was lost.
             found?.stored.value == value && found?.stored.session == session
                 ? .written(found?.stored.version) : .conflict
         }
@@ -75,8 +76,9 @@ package actor LeasedKeys: KeyBackend {
         await performWrite(by: deadline) { _ in KeyWrite("", [.deleteAll]) }
     }
 
-    /// Claims the initialize key. The key is first attached to this client's session, which distinguishes it from other
-    /// members' claims if a response is lost. It is then rewritten without a session, as in Patroni.
+    /// Claims the right to bootstrap the cluster by creating the `/initialize` key. The key is first attached to this
+    /// client's session, so that after a lost response this client can tell whether it created the key. It is then
+    /// rewritten without a session, as in Patroni.
     package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.initialize
         let claim = await put(key, "", underSession: true, if: .absent, by: deadline)

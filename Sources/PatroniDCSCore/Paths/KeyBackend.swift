@@ -44,7 +44,7 @@ package protocol KeyBackend: Sendable {
     func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome
-    /// Deleting a key that does not exist succeeds.
+    /// Deletes the key. Deleting a key that does not exist succeeds.
     func delete(_ key: String, by deadline: Moment) async -> WriteOutcome
 
     func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse

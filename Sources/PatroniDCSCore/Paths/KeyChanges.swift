@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniPorts
 
 extension DCSChange {
-    /// Creates the notification for a change of `key` from `before` to `after`. Fails if no member reacts to the
-    /// change.
+    /// Creates the notification for a change of `key` from `before` to `after`. Returns nil if agents do not need to
+    /// react to the change.
     package init?(key: String, before: String?, after: String?) {
         switch key {
         case ClusterKey.leader: self = .leader(after.flatMap { $0.isEmpty ? nil : MemberName($0) })

@@ -12,8 +12,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// How long the DCS keeps the session without a renewal. This is the granted TTL, not the requested one.
     package private(set) var validity: Duration
     package private(set) var timings: DCSTimings
-    /// If true, non-leaders renew every second HA cycle and use a session that lasts one cycle longer. They tolerate
-    /// the same number of failed renewals before their keys are deleted.
+    /// If true, non-leaders renew their session only every second HA cycle and use a session TTL that is one cycle
+    /// longer. They therefore still tolerate the same number of failed renewals before their keys are deleted.
     private let reducesRenewals: Bool
     /// Whether the current session lasts one HA cycle longer than `ttl`.
     private var isExtended = false
@@ -39,8 +39,9 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
         case create(ttl: Duration)
     }
 
-    /// Returns the first step of a call that requires a valid session. `isForced` is true for the leader key, which
-    /// must not outlast `ttl`. `follows` is true if another member holds the leader lock.
+    /// Returns whether to use, renew or create the session for a call that requires a valid one. `isForced` is true for
+    /// the leader key, whose session is always renewed and must not last longer than `ttl`. `follows` is true if
+    /// another member holds the leader lock.
     package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
         let desired = follows && !isForced ? extendedTTL : timings.ttl
         guard let id else { return .create(ttl: desired) }

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// Requires that the cluster path of this instance does not include a group.
+/// Reading all Citus groups requires a client whose cluster path does not include a group number.
 extension PathDCS: CitusGroupReader {
     package func readGroups(by deadline: Moment) async throws(DCSError) -> [Int: Cluster] {
         var groups: [Int: [String: StoredKey]] = [:]

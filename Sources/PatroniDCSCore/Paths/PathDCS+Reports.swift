@@ -55,8 +55,8 @@ extension PathDCS {
         await replace(ClusterKey.upgrade, plan.json.text(), over: last, deadline) { MajorUpgrade(stored: $0) }
     }
 
-    /// Writes the key only if its stored value equals `last`. This client might have read a newer value than the caller
-    /// has seen.
+    /// Writes the key only if its stored value equals `last`, the value that the caller has seen. The comparison is
+    /// needed because this client might have read a newer value since.
     private func replace<Value: Equatable>(
         _ key: String, _ text: String, over last: Value?, _ deadline: Moment, reading: (String) -> Value?
     ) async -> WriteOutcome {
@@ -70,7 +70,8 @@ extension PathDCS {
         return await put(ClusterKey.failsafe, FailsafeMap.json(members).text(), if: .always, deadline)
     }
 
-    /// Members older than 2.1.0 read `optime/leader` only (DCS-006).
+    /// Whether the leader must also write its LSN to `optime/leader`. Patroni versions before 2.1.0 read only that key
+    /// (DCS-006).
     var needsLegacyOptime: Bool {
         cluster.members.contains { member in
             guard let version = member.version?.utf8 else { return false }

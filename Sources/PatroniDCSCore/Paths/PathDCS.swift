@@ -120,9 +120,13 @@ package actor PathDCS: DCSClient {
         let key = ClusterKey.successors
         let isCurrent = version != nil && (cachedKeys[key]?.version ?? version) == version
         let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
-        // An etcd that has exceeded its quota still deletes keys, but older versions reject every transaction. Deleting the list
-        // invalidates its version, as a write would. The delete is unconditional, so it proves nothing: the caller has to read
-        // the list again and confirm the leader lock, which a takeover would have changed in the same transaction.
+        // If etcd has exceeded its space quota, delete the successor list instead of writing it. A full etcd still
+        // deletes keys, but older versions reject every transaction. The deletion invalidates the list's version, as a
+        // write would.
+        //
+        // The deletion is unconditional, so it does not prove that no takeover happened, and a conflict is returned.
+        // The caller must read the list again and confirm the leader lock, which a takeover would have changed in the
+        // same transaction.
         guard isCurrent, case .unknown(let failure) = outcome, failure.explanation.contains("database space exceeded"),
             backend.capabilities.contains(.transactions), await delete(key, deadline).isWritten
         else { return outcome }

@@ -19,6 +19,6 @@ package struct AbsentMemberTracker: Sendable {
         for member in cluster.members { knownMembers[member.name] = member }
     }
 
-    /// All members to query. A member whose key has expired might still be running.
+    /// All members to query, including absent ones. A member whose DCS key has expired might still be running.
     package var allMembers: [Member] { knownMembers.values.sorted { $0.name < $1.name } }
 }

@@ -1,4 +1,5 @@
-// Causes that a member reports about itself: a full volume, a deliberate replay delay, a base backup that keeps failing.
+// Problems that a member reports about itself: a full volume, a deliberate replay delay, or a base backup that keeps
+// failing.
 
 import PatroniClusterModel
 import PatroniSupport

@@ -39,8 +39,8 @@ package struct Assessment: Sendable {
     package let facts: ClusterFacts
     /// All members: the leader first, then the others sorted by name.
     package private(set) var members: [Member] = []
-    /// If true, advice names the key in `patronictl top` that performs it, such as " (p)". Otherwise it names the
-    /// command.
+    /// If true, advice names the `patronictl top` hotkey for the recommended action, such as " (p)". Otherwise it names
+    /// the `patronictl` command.
     let showsHotkeys: Bool
 
     package var settings: ClusterSettings { facts.settings }
@@ -89,9 +89,9 @@ package struct Assessment: Sendable {
         return Member(name: name, problem: trouble)
     }
 
-    /// The members that disappeared before the observer started. They are recognized by their slots, which the leader
-    /// retains for `member_slots_ttl`. Slot names are normalized, so the original member name is looked up in the DCS
-    /// if it is still there.
+    /// The members that left the DCS before this process started observing the cluster. They are recognized by their
+    /// replication slots, which the leader retains for `member_slots_ttl`. Slot names are normalized, so the original
+    /// member name is looked up in other DCS keys where possible.
     private var previouslyAbsentMembers: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
@@ -128,8 +128,8 @@ package struct Assessment: Sendable {
         member.problem = replicaProblem(row, leader, member)
         let mayLead = facts.cluster.member(row.name)?.isEligibleForPromotion ?? false
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
-        // Promotion resumes paused replay and replays all received WAL. A replica that is not streaming might still be
-        // up to date.
+        // Paused replay does not disqualify a replica, because promotion resumes replay and replays all received WAL.
+        // Neither does a broken stream, if the lag is still within the limit.
         let isHarmless = response?.isReplayPaused == true || isWithinMaximumLag(row)
         // A delayed replica can be missing WAL even if no problem is reported for it.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
@@ -171,7 +171,8 @@ package struct Assessment: Sendable {
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
         let reason = lacksStream ? ReportedTrouble(page: facts.responses[name]?.whyResponse) : nil
-        // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
+        // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
+        // only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
         // If the replica reports why it is not streaming, that reason also explains its lag.
         if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
@@ -266,9 +267,9 @@ package struct Assessment: Sendable {
         // If the member has to be reinitialized, failed starts are only a consequence.
         if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
-        // Another job is running, so the recorded failure belongs to an earlier one.
+        // PostgreSQL is being stopped, so the last recorded failure belongs to an earlier operation.
         case .stopping: return nil
-        // If PostgreSQL cannot start, the agent retries in every HA cycle.
+        // Report only a recent failed start. If PostgreSQL cannot start, the agent retries in every HA cycle.
         case .starting, .startingAfterCustomBootstrap, .restarting:
             guard FailedJobKind(lastFailure: failure) == .start, isRecent(failure, at: name) else { return nil }
         case .crashed, .stopped:

@@ -10,11 +10,12 @@ package struct ClusterFacts: Sendable {
     package var settings: ClusterSettings
     /// The time of the observation. All times in this type use the observer's clock.
     package var at: WallTime
-    /// The error that prevents the observer from reading the DCS. If it is set, `cluster` is the last state that was
-    /// read.
+    /// The error that prevents reading the DCS, if any. If it is set, `cluster` is the last state that was read
+    /// successfully.
     package var dcsError: String?
     package var responses: [MemberName: MemberResponse]
-    /// The members that have disappeared from the DCS since the observer started, with the time of their disappearance.
+    /// The members that have disappeared from the DCS since this process started observing, with the time of their
+    /// disappearance.
     package var absentSince: [MemberName: WallTime]
     package var lease: LeaseView?
 
@@ -46,7 +47,7 @@ package struct LeaseView: Sendable, Hashable {
     }
 }
 
-/// One member's responses to the observer's REST requests.
+/// One member's responses to the REST requests of `patronictl` or the dashboard.
 package struct MemberResponse: Sendable {
     package enum Status: Sendable {
         /// The body of `GET /patroni`.
@@ -59,7 +60,7 @@ package struct MemberResponse: Sendable {
     package var whyResponse: JSON?
     /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
     package var writes: WriteReport?
-    /// How far the member's clock is ahead of the observer's.
+    /// How far the member's clock is ahead of the local clock.
     package var clockAhead: Duration
 
     package init(status: Status, whyResponse: JSON? = nil, writes: WriteReport? = nil, clockAhead: Duration = .zero) {
@@ -69,8 +70,8 @@ package struct MemberResponse: Sendable {
         self.clockAhead = clockAhead
     }
 
-    /// Returns how far the member's clock is ahead of the observer's clock, which reads `now`. Returns nil if the `GET
-    /// /why` response has no timestamp.
+    /// Returns how far the member's clock is ahead of the local time `now`. Returns nil if the `GET /why` response has
+    /// no timestamp.
     package static func clockAhead(in why: JSON, of now: WallTime) -> Duration? {
         why["at"]?.wallTime.map { $0 - now }
     }
@@ -98,8 +99,8 @@ package struct MemberResponse: Sendable {
 }
 
 extension Cluster {
-    /// Returns the cluster updated with the members' responses. While the DCS is unreachable, they are more recent than
-    /// its last known contents.
+    /// Returns the cluster state updated with the members' REST responses. While the DCS is unreachable, these
+    /// responses are more recent than the last known DCS contents.
     package func updated(with responses: [MemberName: MemberResponse]) -> Cluster {
         var cluster = self
         if let leader, responses[leader.name]?.role == .replica { cluster.leader = nil }

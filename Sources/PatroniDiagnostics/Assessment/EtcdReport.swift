@@ -3,7 +3,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The patroni-care service writes this report to a file, and the agent on the same node includes it in `GET /why`.
+/// The health of the managed etcd. The patroni-care service writes this report to a file, and the agent on the same
+/// node includes it in `GET /why`.
 package struct EtcdReport: Sendable, Hashable {
     package var at: WallTime
     package var summary: String
@@ -30,11 +31,13 @@ package struct EtcdReport: Sendable, Hashable {
     }
 
     package static func path(scope: String) -> String { "/run/patroni-care/\(scope).json" }
-    /// The service's metrics in Prometheus text format, which the agent appends to `GET /metrics`.
+    /// Returns the path of the patroni-care metrics file, in Prometheus text format. The agent appends it to `GET
+    /// /metrics`.
     package static func metricsPath(scope: String) -> String { "/run/patroni-care/\(scope).prom" }
 
-    /// Returns the report to publish at `now`, measured on the clock of the node that wrote it. A stale report is
-    /// replaced by a warning that the service is not reporting. The service's longest task takes three minutes.
+    /// Returns this report, or a warning that patroni-care has stopped reporting if the report is more than four
+    /// minutes old. The service's longest task takes three minutes. `now` is measured on the clock of the node that
+    /// wrote the report.
     package func published(by member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble = "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."

@@ -154,7 +154,7 @@ extension Assessment {
         return (leader.name, report)
     }
 
-    /// Synchronous replication is on, and no replica is synchronous.
+    /// Whether synchronous replication is enabled but no reachable replica is synchronous.
     private var lacksSynchronousStandby: Bool {
         settings.isSynchronous
             && !members.contains { member in
@@ -187,7 +187,8 @@ extension Assessment {
         if settings.isStandbyCluster {
             return "This is a standby cluster: it takes no writes. \(leader.name) leads it."
         }
-        // Patroni has no write probe, so the only evidence is its own report that the primary is running.
+        // A leader that runs Python Patroni has no write probe, so the only evidence is its own report that the primary
+        // is running.
         return leaderWriteReport == nil
             ? "\(leader.name) leads and takes writes, by its own account." : "Writes work. \(leader.name) leads."
     }

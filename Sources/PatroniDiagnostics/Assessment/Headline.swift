@@ -92,8 +92,8 @@ extension Assessment {
     /// The longest time that an agent can go without a response from a healthy DCS.
     private var dcsContactTimeout: Duration { settings.loopWait + settings.retryTimeout }
 
-    /// Whether the member cannot reach the DCS. Patroni does not report its clock, so its `dcs_last_seen` is only used
-    /// if the observer cannot read the DCS either.
+    /// Whether the member cannot reach the DCS. Python Patroni does not report its clock, so its `dcs_last_seen`
+    /// timestamp is trusted only if this process cannot read the DCS either.
     func hasLostDCS(_ member: Member) -> Bool {
         guard let response = facts.responses[member.name] else { return false }
         if response.isFailsafeActive { return true }
@@ -101,8 +101,8 @@ extension Assessment {
         return facts.at - seen > dcsContactTimeout
     }
 
-    /// Whether the DCS is down. If there is no leader and the observer cannot read the DCS either, the outage is
-    /// assumed to be the cause.
+    /// Whether the DCS is considered down. That is the case if every reachable member has lost the DCS, or if there is
+    /// no leader and this process cannot read the DCS.
     private var isDCSDown: Bool {
         !reachableMembers.isEmpty && (reachableMembers.allSatisfy(hasLostDCS) || facts.dcsError != nil && leader == nil)
     }
@@ -127,7 +127,8 @@ extension Assessment {
     }
 
     private var agentsUnreachableHeadline: Headline {
-        // Without the DCS, the observer might have the address of only one of several members.
+        // Name the member if only one is known. Without the DCS, this process might have the address of only one of
+        // several members.
         let only = members.count == 1 ? members.first?.name : nil
         let silent =
             only.map { facts.dcsError == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
@@ -221,8 +222,8 @@ extension Assessment {
             details: against.map(reason))
     }
 
-    /// Describes an obstacle. If PostgreSQL cannot start, its error message is used, because the obstacle only states
-    /// that it is not running.
+    /// Describes why a member cannot be promoted. If PostgreSQL cannot start, its error message is used, because the
+    /// promotion obstacle only states that it is not running.
     private func reason(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
         guard ["not_running", "starting", "busy"].contains(obstacle.word), failureReason(of: obstacle.name) != nil,
             let trouble = members.first(where: { $0.name == obstacle.name })?.problem
@@ -240,8 +241,8 @@ extension Assessment {
         "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
     ]
 
-    /// Why each member cannot be promoted. A member's own report is preferred. Otherwise the report that covers the
-    /// most members is used.
+    /// Why each member cannot be promoted. A member's report about itself is preferred. Otherwise the entry comes from
+    /// the election report that covers the most members.
     private var promotionObstacles: [(name: MemberName, word: String, text: String)] {
         let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, response in
             response.whyResponse?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }

@@ -20,8 +20,8 @@ extension Assessment {
         Self.leader(in: facts).flatMap { facts.responses[$0]?.writes?.dataSize }.map(ReinitAdvice.cost)
     }
 
-    /// Splits an agent's message into the cause and the advice to reinitialize, including its cost. Returns nil if
-    /// another remedy might help.
+    /// Returns the cause from an agent's message, together with advice to reinitialize the member and the cost of doing
+    /// so. Returns nil if the problem might be fixed without reinitializing.
     func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
         let copy = "its data anew\(actionHint("i", "reinit \(facts.scope) \(name)"))\(reinitCost.map { ": \($0)" } ?? "")."
         guard needsReinit else {

@@ -7,8 +7,8 @@ import PatroniSupport
 package enum WriteProbeKind: Sendable, Hashable {
     /// The probe commits a write, which is the only proof that writes work.
     case commit
-    /// The probe opens a session and checks for conditions that block writes. This does not make an idle cluster
-    /// archive WAL, but it cannot detect a hung disk.
+    /// The probe opens a session and checks for conditions that block writes, without writing. An idle cluster
+    /// therefore generates no WAL to archive, but the probe cannot detect a hung disk.
     case readOnlyCheck
 
     /// The maximum duration of a probe.

@@ -16,7 +16,7 @@ package struct CycleRecord: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey { case observation, ruleState = "memory", steps, took, leaderLastSeen }
 
-    /// One verdict and its result. The verdict that ends the cycle has no result.
+    /// One decision of the rules and the result of executing it. The decision that ends the HA cycle has no result.
     package struct Step: Sendable, Hashable, Codable {
         package var verdict: RuleVerdict
         package var result: StepResult?
@@ -43,7 +43,7 @@ package struct CycleRecord: Sendable, Hashable, Codable {
         self.leaderLastSeen = leaderLastSeen
     }
 
-    /// When the observation was complete.
+    /// When the agent finished observing the DCS and PostgreSQL and began to decide.
     package var began: Moment { observation.now }
 
     /// Converts a moment near this HA cycle to wall-clock time.

@@ -1,4 +1,5 @@
-// One line of the flight record, which describes a change on a member.
+// One line of the flight record, which is the agent's persistent log of its decisions. Each line describes one change
+// on a member.
 
 import PatroniClusterModel
 import PatroniHA
@@ -17,15 +18,15 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         case started(version: String)
         /// An HA cycle whose decisions differ from those of the previous one.
         case cycle(CycleRecord)
-        /// An operator's request started a job between two HA cycles. Jobs that the rules start are part of their
-        /// cycle's record.
+        /// An operator's request started a job (a long-running operation such as a restart) between two HA cycles. Jobs
+        /// that the decision rules start are recorded with their HA cycle instead.
         case requested(Job)
         case ended(Job, JobOutcome, took: Duration)
         /// The member handed over leadership, or the agent exited.
         case shutdown(ShutdownRecord)
         /// This member became the primary, or tried to.
         case promotion(PromotionRecord)
-        /// The cluster has no leader. The report lists each member's obstacle.
+        /// The cluster has no leader. The report lists why each member cannot be promoted.
         case noLeader(ElectionReport)
         /// The fencer terminated PostgreSQL, because the lease expired and the agent had not stopped it.
         case fenced(processes: Int, ago: Duration)
@@ -72,7 +73,8 @@ extension FlightEntry {
         }
         if case .cycle(var cycle) = event {
             cycle.observation = Redaction.observation(cycle.observation)
-            // The two cluster states are normally equal and make up most of the line, so only one is stored.
+            // The current cluster state and the last one that had a leader are normally equal and make up most of the
+            // line, so store only one of them.
             isLastCurrent = cycle.cluster == cycle.observation.lastClusterWithLeader
             if isLastCurrent { cycle.observation.lastClusterWithLeader = nil }
             entry.event = .cycle(cycle)

@@ -23,7 +23,7 @@ struct CycleFingerprint: Sendable, Hashable {
 
 /// The most recent flight record entries of one member.
 package struct FlightLog: Sendable {
-    /// How many changes are kept in memory.
+    /// How many flight record entries are kept in memory.
     package static let capacity = 96
     /// The minimum interval between entries for a repeated action, such as retrying an unreachable DCS.
     static let repetitionInterval: Duration = .seconds(10)
@@ -34,13 +34,13 @@ package struct FlightLog: Sendable {
     package private(set) var leaderLastSeen: Moment?
     private var report: ElectionReport?
     private var lastQuery: (fingerprint: [MemberName: String], at: Moment)?
-    /// The interval at which other members are queried for their obstacles while there is no leader and nothing
-    /// changes.
+    /// The interval at which the other members are queried for why they cannot be promoted, while there is no leader
+    /// and nothing changes.
     private static let queryInterval: Duration = .seconds(30)
 
     package init() {}
 
-    /// Prepends the entries from an earlier run of the agent.
+    /// Prepends the entries that were recorded before the agent restarted.
     package mutating func prepend(_ earlier: [FlightEntry]) { entries = (earlier + entries).suffix(Self.capacity) }
 
     /// Records a finished HA cycle and the member's resulting role. Returns the entry to write, or nil if nothing has
@@ -52,7 +52,8 @@ package struct FlightLog: Sendable {
         if cycle.cluster?.isUnlocked == false { leaderLastSeen = cycle.began }
         let isRepeated = previous?.fingerprint == fingerprint
         if isRepeated, cycle.actions.isEmpty { return nil }
-        // The interval is measured from the last repetition that was written, so that a fast loop is still recorded.
+        // Skip a repeated cycle within the repetition interval. The interval is measured from the last repetition that
+        // was written, so that a fast loop is still recorded periodically.
         if isRepeated, let previous, cycle.began - previous.at < Self.repetitionInterval, !cycle.beginsJob {
             last = previous
             return nil
@@ -63,7 +64,7 @@ package struct FlightLog: Sendable {
         return record(FlightEntry(at: ended, member: cycle.observation.me, event: .cycle(cycle)))
     }
 
-    /// Records any other entry.
+    /// Appends an entry and drops the oldest entries beyond the capacity.
     @discardableResult
     package mutating func record(_ entry: FlightEntry) -> FlightEntry {
         entries.append(entry)
@@ -79,15 +80,15 @@ package struct FlightLog: Sendable {
         return report
     }
 
-    /// Returns true, and records the time, if the other members are due to be queried for their obstacles. It is used
-    /// when the rules decided without querying them.
+    /// Returns true, and records the time, if it is time to query the other members for why they cannot be promoted.
+    /// This is needed when the HA cycle reached its decision without querying them.
     package mutating func beginQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
         if let lastQuery, lastQuery.fingerprint == report.fingerprint, now - lastQuery.at < Self.queryInterval { return false }
         lastQuery = (report.fingerprint, now)
         return true
     }
 
-    /// Each member's current obstacle to promotion, or nil while there is a leader.
+    /// Why each member currently cannot be promoted, or nil while there is a leader.
     package var currentElection: ElectionReport? { report }
 }
 

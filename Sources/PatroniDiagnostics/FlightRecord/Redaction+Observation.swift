@@ -5,8 +5,8 @@ import PatroniHA
 import PatroniSupport
 
 extension Redaction {
-    /// Removes the dynamic configuration's values. The rules only check that it exists, and read its contents from the
-    /// settings.
+    /// Returns the observation without the values of the dynamic configuration. Replay does not need them, because the
+    /// decision rules only check that the configuration exists and read the parsed `settings` instead.
     static func observation(_ observation: Observation) -> Observation {
         var copy = observation
         if case .cluster(let cluster) = copy.dcs { copy.dcs = .cluster(withoutConfiguration(cluster)) }

@@ -28,7 +28,8 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
         }
     }
 
-    /// The number of steps to record. Waiting for a slow replica takes many steps, and later ones are dropped.
+    /// The maximum number of steps to record. Waiting for a slow replica takes many steps, and steps beyond this limit
+    /// are dropped.
     static let maximumSteps = 64
 
     package init(_ observation: Observation, purpose: Shutdown.Purpose = .handingOver) {
@@ -37,7 +38,7 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
         steps = []
     }
 
-    /// The ``Shutdown`` before the first of these steps.
+    /// The ``Shutdown`` state machine as it was before the first recorded step.
     package var initialState: Shutdown { Shutdown(observation, purpose: purpose) }
 
     package mutating func append(_ step: Step) {

@@ -17,7 +17,7 @@ extension CycleRecord {
             let leader = cluster.leader?.name, let running = observation.server.running
         else { return nil }
         if leader != observation.me {
-            // A member that cannot reach the leader is in transition to a new one.
+            // A replica that cannot reach the leader is not in a steady state, because a failover is about to begin.
             return running.isPrimary || observation.sealing.unreachableLeader == leader ? nil : .following(leader)
         }
         let mayLead = running.isPrimary || observation.settings.isStandbyCluster
@@ -118,7 +118,8 @@ extension FlightLog {
         _ run: [FlightEntry], after previous: CycleRecord?, from before: SteadyState?, to after: SteadyState?
     ) -> TransitionReport {
         var lines: [TransitionReport.Line] = []
-        // An operator's earlier request belongs to the report, even if an uneventful HA cycle saw it first.
+        // Remove any failover request from the preceding cycle, so that the report mentions the request even if an
+        // uneventful HA cycle saw it first.
         var previous = previous?.withoutFailoverRequest
         for entry in run {
             lines += entry.lines(after: previous)

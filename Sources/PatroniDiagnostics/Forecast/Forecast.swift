@@ -25,8 +25,8 @@ package struct Forecast: Sendable, Hashable {
     package var formerLeader: MemberName?
     /// The possible next leaders. If there are several, the first to acquire the leader lock wins.
     package var nextLeaders: [MemberName]
-    /// The members that become the leader instead if they have received more WAL than the others at the time of the
-    /// event.
+    /// The members that would become the leader instead if they had received more WAL than the other replicas at the
+    /// time of the event.
     package var leadersIfAhead: [MemberName] = []
     /// The members that cannot become the leader, with the reasons.
     package var ineligibleMembers: [ElectionReport.Candidate] = []
@@ -68,8 +68,8 @@ struct DurationBounds {
 }
 
 extension LiveCluster {
-    /// Predicts the effect of `event` by running every member's rules. Unreachable members are treated as down (see
-    /// ``assumingAllReachable``).
+    /// Predicts the effect of `event` by simulating every member's decision rules. Unreachable members are treated as
+    /// down (see ``assumingAllReachable``).
     package func forecast(_ event: WhatIf) -> Forecast {
         switch event {
         case .failure(let name) where name == leader: forecastLeaderLoss(event, .dead)
@@ -168,8 +168,8 @@ extension LiveCluster {
         }
         // With quorum commit, any other standby can confirm instead.
         if cluster.sync.quorum > 0 { return .uninterrupted }
-        // A closed connection is detected immediately, and a stalled one after half of `ttl`. The leader checks every
-        // second.
+        // The leader detects a closed replication connection immediately, and a stalled one after half of `ttl`. It
+        // checks once a second.
         return .pause(.zero...(StalledStandbyDetector.timeout(settings) + .seconds(1)))
     }
 
@@ -203,7 +203,8 @@ extension LiveCluster {
             _ = rehearsal.run(for: simulationHorizon, until: { _ in false })
             rehearsal.isDCSAvailable = true
             rehearsal.removeLeaderLock()
-            // An earlier request might still be waiting for its response.
+            // In the slow case, add `retry_timeout`, because an agent might still be waiting for a DCS request that it
+            // sent during the outage.
             let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
             if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) { recovery.add(back + waiting) }
         }

@@ -18,7 +18,8 @@ extension LiveCluster {
             copy.cluster.successors = TakeoverList(
                 of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
         }
-        // Only patroni-swift members report guards, and only they support sealed failover.
+        // Enable sealed failover only for patroni-swift members. They are recognized by the `guards` field in their
+        // member key, which Python Patroni does not write.
         for index in cluster.members.indices
         where cluster.members[index].fencingMechanisms != nil && (settings.isSynchronous || settings.allowsAsyncSealedFailover) {
             copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingStatus()
@@ -31,7 +32,8 @@ extension LiveCluster {
         return copy
     }
 
-    /// Returns the log lines for the jobs that members would start in their next HA cycles as a result of `settings`.
+    /// Returns the log lines for the operations, such as a restart or a demotion, that members would start in their
+    /// next HA cycles because of `settings`.
     package func reactions(to settings: ClusterSettings) -> [String] {
         let usual = Set(startedJobs)
         var other = self

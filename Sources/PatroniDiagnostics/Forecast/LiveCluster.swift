@@ -29,8 +29,8 @@ package struct LiveCluster: Sendable, Hashable {
     /// The members that did not respond. They might or might not be running.
     package var unreachableMembers: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
 
-    /// The cluster with DCS data substituted for the unreachable members, for the case that only the observer's
-    /// connection to them is broken.
+    /// The cluster as if the unreachable members were running, with their state taken from the DCS. This covers the
+    /// case in which only the local connection to those members is broken.
     package var assumingAllReachable: LiveCluster {
         var copy = self
         for member in cluster.members where reports[member.name] == nil {

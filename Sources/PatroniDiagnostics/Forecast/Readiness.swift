@@ -24,7 +24,7 @@ package struct Readiness: Sendable, Hashable {
         case unknown
     }
 
-    /// A violation of the budget, with advice on how to fix it.
+    /// A way in which a failure would exceed the acceptable downtime or data loss, with advice on how to fix it.
     package struct Problem: Sendable, Hashable {
         package var text: String
         package var advice: String
@@ -42,7 +42,8 @@ package struct Readiness: Sendable, Hashable {
     package var unreachableMembers: [MemberName]
     /// A problem that exists even without another failure.
     package var currentProblem: Problem?
-    /// The slots that are missing or unusable on a member, so that their consumers could not continue there.
+    /// The replication slots that are missing or unusable on a member. Their consumers could not continue on that
+    /// member after a failover.
     package var unusableSlots: [Problem] = []
     package var verdict: Verdict
 
@@ -68,7 +69,7 @@ package struct Readiness: Sendable, Hashable {
         }
     }
 
-    /// Applies the cluster's current health, which takes precedence over the forecasts.
+    /// Adjusts the verdict for the cluster's current health, which takes precedence over the forecasts.
     package mutating func apply(_ headline: Headline) {
         switch headline.level {
         case .good, .warning: return

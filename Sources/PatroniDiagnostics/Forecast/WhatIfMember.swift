@@ -1,4 +1,4 @@
-// One member in a what-if simulation: the state that the real rules use, and a simple model of its PostgreSQL.
+// One member in a what-if simulation: the state that the real decision rules use, and a simple model of its PostgreSQL.
 
 import PatroniClusterModel
 import PatroniHA
@@ -25,7 +25,8 @@ struct WhatIfMember {
     /// The leader that the member considered unreachable at the last check.
     var unreachableLeader: MemberName?
     var seal: Seal?
-    /// The synchronous replication terms for its promotion, if they were fixed when it took the leader lock.
+    /// The synchronous standbys and quorum to use after this member's promotion, if they were fixed when it took the
+    /// leader lock.
     var promotionTerms: Promotion.SynchronousInputs?
     /// The time from which commits succeed, or nil if they never do because no standby confirms them.
     var commitsSucceedFrom: Moment? = Moment(nanoseconds: 0)
@@ -33,8 +34,8 @@ struct WhatIfMember {
     var reason: Reason?
     /// Why the member was not promoted in its last HA cycle.
     var obstacle: PromotionObstacle?
-    /// Whether PostgreSQL was running when the simulation began. Other servers are assumed to stay down, because their
-    /// start might fail or take long.
+    /// Whether PostgreSQL was running when the simulation began. A server that was not running is assumed to stay down,
+    /// because its start might fail or take a long time.
     let wasRunningInitially: Bool
 
     init(_ member: Member, _ report: MemberReport?, _ identifier: SystemIdentifier?, at now: Moment) {

@@ -1,4 +1,4 @@
-// Simulates the queries, actions and jobs that the rules request in a what-if simulation.
+// Simulates the queries, actions and long-running jobs that the decision rules request in a what-if simulation.
 
 import PatroniClusterModel
 import PatroniHA

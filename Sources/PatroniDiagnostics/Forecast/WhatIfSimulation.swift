@@ -7,7 +7,8 @@ import PatroniSupport
 /// Runs each member's HA cycle exactly as an agent does, so a forecast always agrees with the rules. The DCS and the
 /// servers are simple models, and time jumps from one event to the next.
 struct WhatIfSimulation {
-    /// The assumed durations of everything outside the rules. Real durations lie between the two cases.
+    /// The assumed durations of operations such as a promotion or a shutdown, as a best case and a worst case. Real
+    /// durations lie between the two.
     enum Timing: CaseIterable {
         case quick, slow
 
@@ -28,7 +29,7 @@ struct WhatIfSimulation {
     let settings: ClusterSettings
     let timing: Timing
     let startTime = Moment(nanoseconds: 1_000_000_000_000_000)
-    /// The member that observes every event first.
+    /// The member that reacts to every event before the other members, so that it wins ties in the leader race.
     private let fastestMember: MemberName?
     private let wallTime: WallTime
     private let failsafe: FailsafeMap
@@ -52,7 +53,8 @@ struct WhatIfSimulation {
         var reason: Reason
     }
 
-    /// If `isAhead` is true, the member `first` has received slightly more WAL than the others.
+    /// Starts a simulation from the live cluster state. If `isAhead` is true, the member `first` has received slightly
+    /// more WAL than the other replicas.
     init(_ live: LiveCluster, _ timing: Timing, fastestMember: MemberName? = nil, isAhead: Bool = false) {
         settings = live.settings
         self.timing = timing
@@ -73,7 +75,8 @@ struct WhatIfSimulation {
         initializeLease(live)
     }
 
-    /// Aligns a streaming replica with the most advanced one, because their LSNs were read at different times.
+    /// Sets a streaming replica's LSN to that of the most advanced replica. Small differences between them are
+    /// artifacts, because the LSNs were read at different times.
     private mutating func advance(_ name: MemberName, _ isAhead: Bool) {
         let front = members.filter { !$0.server.isPrimary }.map(\.position).max() ?? .zero
         for index in members.indices where members[index].name == name {
@@ -85,8 +88,8 @@ struct WhatIfSimulation {
         }
     }
 
-    /// Sets up the lease. The leader is about to renew its lock in the quick case, and has just renewed it in the slow
-    /// case.
+    /// Sets up the leader's lease. With `quick` timing the leader is about to renew its lock, and with `slow` timing it
+    /// has just renewed it.
     private mutating func initializeLease(_ live: LiveCluster) {
         let left = timing == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
         lockExpiry = now + left + timing.expiryDelay
@@ -121,7 +124,8 @@ struct WhatIfSimulation {
 
     // MARK: Virtual time
 
-    /// Runs until `isSuccess` is true and returns the elapsed time. Returns nil if that does not happen within `limit`.
+    /// Runs until `isDone` returns true and returns the elapsed time. Returns nil if that does not happen within
+    /// `limit`.
     mutating func run(for limit: Duration, until isDone: (WhatIfSimulation) -> Bool) -> Duration? {
         let began = now
         var steps = 0
@@ -163,7 +167,8 @@ struct WhatIfSimulation {
     mutating func wake(after notice: Duration) {
         for index in members.indices where members[index].isConnected {
             let own = members[index].name == fastestMember ? Duration.zero : .milliseconds(400)
-            // This replaces the regular HA cycle, in which another member might run before `first`.
+            // Replace the regularly scheduled HA cycle, because another member's regular cycle might come before that
+            // of the member that must react first.
             members[index].nextCycle = now + notice + own
         }
     }
@@ -177,7 +182,8 @@ struct WhatIfSimulation {
             members[index].leaderMonitor.recordProbe(isServerAlive: false, at: now)
         }
         let missed = members[index].leaderMonitor.unreachableLeader(at: now)
-        // Among equal successors the fastest one wins. With `/sync`, the rules choose.
+        // With a successor list, the fastest of several equal replicas takes over, so delay the others. With `/sync`,
+        // the decision rules choose the replica.
         let isSlower = takeoverList.key == .successors && members[index].name != fastestMember
         if missed != members[index].unreachableLeader { members[index].nextCycle = now + (isSlower ? .seconds(1) : .zero) }
         members[index].unreachableLeader = missed

@@ -4,9 +4,9 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Every member runs this monitor, but only the leader sends notifications. A new leader therefore does not repeat what
-/// its predecessor reported. A newly started agent has no such state, so it reports ongoing problems again when it
-/// becomes the leader.
+/// Detects cluster events for notifications. Every member runs this monitor, but only the leader sends notifications. A
+/// new leader therefore already has a record of what its predecessor reported and does not repeat it. A restarted agent
+/// has lost that record, so it reports ongoing problems again when it becomes the leader.
 package struct ClusterEventMonitor: Sendable, Hashable {
     private struct OngoingProblem: Sendable, Hashable {
         var since: Moment
@@ -61,7 +61,7 @@ package struct ClusterEventMonitor: Sendable, Hashable {
     package mutating func check(
         _ writes: WriteReport, of leader: MemberName, _ settings: ClusterSettings, at now: Moment
     ) -> [Notice] {
-        // An unknown result neither starts nor ends a problem.
+        // If the write probe is inconclusive, leave the current write problem unchanged.
         guard !settings.isPaused, let isBlocked = writes.isBlocked else { return [] }
         guard isBlocked else {
             defer { writeProblem = nil }

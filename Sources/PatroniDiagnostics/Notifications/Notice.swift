@@ -19,7 +19,7 @@ package struct Notice: Sendable, Hashable {
     }
 
     package var event: Event
-    /// The member that the notice is about.
+    /// The member that the notification is about.
     package var member: MemberName
     /// A one-sentence message without a full stop.
     package var text: String

@@ -36,25 +36,27 @@ package struct AlternateLocation: Sendable, Hashable {
     }
 }
 
-/// The location of the cluster that this member's data belongs to. Members that use different leader keys would each
-/// elect a primary.
+/// The DCS location of the cluster that this member's data belongs to. All members must use the same location, because
+/// members that use different leader keys would each elect a primary.
 package enum ClusterLocation: Sendable, Hashable {
     /// No other location contains the cluster.
     case here
-    /// The keys are still at another location, and an operator is moving the cluster here in maintenance mode.
+    /// The cluster's keys are still at another DCS location, and an operator is moving the cluster to the configured
+    /// location in maintenance mode.
     case moved(from: AlternateLocation)
     case elsewhere(AlternateLocation)
-    /// A location could not be queried.
+    /// An alternate DCS location could not be queried, so it might contain the cluster.
     case unknown(AlternateLocation, DCSError)
 
-    /// Whether the check is necessary. It is skipped if the cluster has an `initialize` key or a leader.
+    /// Whether the alternate DCS locations have to be searched. The search is skipped if the configured location has an
+    /// `initialize` key or a leader.
     package static func needsCheck(_ cluster: Cluster) -> Bool {
         cluster.initialize == .absent && cluster.isUnlocked
     }
 
-    /// Locates the cluster, given the results from all other locations. An operator can move a cluster in maintenance
-    /// mode, because no member is promoted then. A location that other members still use remains the cluster's
-    /// location.
+    /// Determines where the cluster is, given the search results of all alternate DCS locations. A cluster at an
+    /// alternate location counts as moved only if it is in maintenance mode, in which no member is promoted, and no
+    /// other member still uses that location.
     package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName) -> ClusterLocation {
         var home = ClusterLocation.here
         for location in locations {
@@ -77,7 +79,8 @@ package enum ClusterLocation: Sendable, Hashable {
         switch directory {
         case .initialized(let control): cluster.initialize.identifier == control.systemIdentifier
         case .empty: cluster.initialize != .absent
-        // A member with unreadable data neither bootstraps a cluster nor becomes its leader.
+        // Unreadable data matches no cluster. This is safe, because a member with unreadable data neither bootstraps a
+        // cluster nor becomes its leader.
         case .inaccessible, .unreadable: false
         }
     }

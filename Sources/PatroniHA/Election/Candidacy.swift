@@ -30,15 +30,15 @@ package struct Candidacy: Sendable {
         return !sync.contains(name)
     }
 
-    /// Whether the failsafe map omits the member. A primary in failsafe mode would not contact it, so it is never
-    /// promoted (HA-092).
+    /// Whether failsafe mode is on and the member is missing from the `/failsafe` key. Such a member is never promoted,
+    /// because a primary that continues without the DCS would not request its consent (HA-092).
     package func isOutsideFailsafe(_ name: MemberName) -> Bool {
         guard settings.isFailsafeModeEnabled, let map = cluster?.failsafe else { return false }
         return !map.isEmpty && map[name] == nil
     }
 
-    /// Whether the member was the most recent leader. This is reliable because a new primary first writes its name to
-    /// `/sync`.
+    /// Whether `/sync` shows that the member was the most recent leader. `/sync` is reliable for this purpose, because
+    /// a member writes its name there before it becomes the primary.
     func wasLastLeader(_ name: MemberName) -> Bool {
         settings.isSynchronous && cluster?.sync.leader?.matches(name) == true
     }
@@ -67,7 +67,8 @@ package struct Candidacy: Sendable {
         return obstacle(on: peer.response?.timeline)
     }
 
-    /// If `check_timeline` is on, rejects a member whose timeline is older than the one that the last leader recorded.
+    /// If `check_timeline` is on, returns an obstacle for a member whose timeline is unknown or older than the timeline
+    /// that the last leader recorded in the DCS.
     func obstacle(on timeline: Timeline?) -> PromotionObstacle? {
         guard settings.checkTimeline, !settings.isStandbyCluster, let recorded = cluster?.timeline else { return nil }
         guard let timeline else { return .unknownTimeline }

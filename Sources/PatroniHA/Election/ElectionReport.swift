@@ -40,7 +40,8 @@ package struct ElectionReport: Sendable, Hashable, Codable {
             + candidates.map { $0.name == me ? "\($0.text) (this member)" : $0.text }.joined(separator: "; ")
     }
 
-    /// The report without changing numbers, so that two reports of the same situation compare equal.
+    /// The obstacle code of each member. It omits numbers that keep changing, such as the replication lag, so that two
+    /// reports of the same situation have the same fingerprint.
     package var fingerprint: [MemberName: String] {
         Dictionary(candidates.map { ($0.name, $0.obstacle?.code ?? "") }, uniquingKeysWith: { first, _ in first })
     }
@@ -64,8 +65,8 @@ extension ElectionReport {
 }
 
 extension Situation {
-    /// The other members of the current cluster and of the last cluster that had a leader, whether or not they were
-    /// queried.
+    /// All other members that the DCS lists now, or listed when the cluster last had a leader, whether or not their
+    /// status was queried.
     fileprivate var allOtherMembers: [Member] {
         var known: [MemberName: Member] = [:]
         for member in (observation.lastClusterWithLeader?.members ?? []) + (cluster?.members ?? [])
@@ -73,7 +74,8 @@ extension Situation {
         return known.values.sorted { $0.name < $1.name }
     }
 
-    /// Infers, from the locally available information, why the rules on `member` would not promote it.
+    /// Returns the reason why the agent of `member` would not promote it, as inferred from the information that this
+    /// member has.
     func obstacle(for member: Member, among responses: [PeerStatus]?) -> PromotionObstacle? {
         guard let peer = responses?.first(where: { $0.name == member.name }) else {
             return stateObstacle(for: member) ?? staticObstacle(for: member.name, member.tags) ?? .notQueried

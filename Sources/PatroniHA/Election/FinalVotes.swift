@@ -2,9 +2,9 @@
 
 import PatroniClusterModel
 
-/// A leader that has lost the leader lock can still get a commit confirmed while voters stream from it, for example if
-/// its host was suspended and PostgreSQL has not been fenced yet. Voters therefore disconnect from it before their
-/// votes are counted.
+/// Makes the voters (the standbys listed in `/sync`) disconnect from the former leader before their LSNs are counted in
+/// an election. Otherwise a leader that has lost the leader lock could still get a commit confirmed, for example if its
+/// host was suspended and PostgreSQL has not been fenced yet.
 enum FinalVotes {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
     static func mustDisconnect(_ situation: Situation) -> Bool {
@@ -15,21 +15,23 @@ enum FinalVotes {
             && !situation.isWithin(situation.settings.primaryRaceBackoff, of: situation.ruleState.unlockedSince)
     }
 
-    /// Whether the voter's LSN is final. Members that run Patroni never disconnect, so their votes are accepted as they
-    /// are.
+    /// Whether the voter's LSN can no longer change. The LSN of a member that runs Patroni is always treated as final,
+    /// because Patroni never disconnects from the former leader.
     static func isFinal(_ voter: PeerStatus, _ situation: Situation) -> Bool {
         guard voter.response?.isReceivingWAL == true, isWithinGracePeriod(situation) else { return true }
         let member = situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
         return member?.sealing == nil
     }
 
-    /// Whether to keep waiting for voters to disconnect. A voter that cannot reach the DCS does not disconnect, but its
-    /// WAL receiver drops an unresponsive leader after `wal_receiver_timeout`, which is one minute.
+    /// Whether the election still waits for voters to disconnect from the former leader. The wait is limited, because a
+    /// voter that cannot reach the DCS never disconnects on purpose. Its WAL receiver drops an unresponsive leader
+    /// after `wal_receiver_timeout`, which is one minute.
     private static func isWithinGracePeriod(_ situation: Situation) -> Bool {
         situation.isUnlocked(forLessThan: max(situation.settings.ttl, .seconds(60)))
     }
 
-    /// PostgreSQL before 13 would need a restart to disconnect.
+    /// Whether this member can disconnect from its upstream. It cannot in maintenance mode, or before PostgreSQL 13,
+    /// which would need a restart to disconnect.
     private static func canDisconnect(_ situation: Situation) -> Bool {
         !situation.isPaused && (situation.runningServer?.version ?? 0) >= 130_000
     }

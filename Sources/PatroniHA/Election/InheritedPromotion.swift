@@ -1,13 +1,17 @@
-// Rules for a replica that might act on a promotion request that no job of this agent supervises.
+// Rules for a replica that might still complete a promotion that this agent does not supervise, for example one that
+// was requested before the agent restarted.
 
 import PatroniClusterModel
 
+/// Restarts a replica that might have a pending promotion request. The restart discards the request, and the replica
+/// can then be promoted in the usual way.
+///
 /// PostgreSQL removes the `promote` file before it accepts writes, and from then on the request can be neither detected
 /// nor withdrawn. If the replica kept running, it could become a primary after this agent has lost or released the
-/// leader lock. A restart discards any such request, and the replica is then promoted in the usual way.
+/// leader lock.
 ///
-/// The agent records each request in the data directory. Older versions do not, so a leader lock or lease from an
-/// earlier agent is also treated as a possible request.
+/// The agent records each promotion request in the data directory. Older versions do not, so a leader lock or lease
+/// left by the previous agent process is also treated as a possible request.
 enum InheritedPromotion {
     static let table = RuleTable(
         "inherited-promotion",
@@ -21,8 +25,9 @@ enum InheritedPromotion {
             }
         ])
 
-    /// After a job was cancelled, the observation is out of date. In maintenance mode the operator's failover continues for as
-    /// long as this member holds the leader lock.
+    /// Whether PostgreSQL has a pending promotion request that must be discarded. The result is false if a job was
+    /// cancelled in this HA cycle, because the observation is then out of date. It is also false in maintenance mode
+    /// while this member holds the leader lock, so that an operator's failover can continue.
     private static func hasUnsupervisedRequest(_ situation: Situation) -> Bool {
         situation.observation.hasPromotionRequest == true && !situation.hasPerformed(.cancelJob) && !(situation.isPaused && situation.holdsLeaderLock)
     }

@@ -64,13 +64,14 @@ enum LeaderRace {
 
     /// Rules that check this member's own eligibility, without querying other members.
     private static let eligibility: [Rule] = [
-        // This rule comes first, because a member that cannot be promoted still has a vote.
+        // Disconnecting from the former leader comes before the eligibility checks, because the LSN of a member that
+        // cannot be promoted still counts as a vote with quorum commit.
         Rule(
             "leave-the-former-leader",
             "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
         ) { situation in
             guard FinalVotes.mustDisconnect(situation) else { return nil }
-            // The next observation shows the final LSN.
+            // After disconnecting, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.disconnectUpstream)
                 ? .settled(.disconnectingFromFormerLeader, again: .zero) : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
@@ -158,8 +159,9 @@ enum LeaderRace {
         situation.candidacy.isManualFailover(to: situation.me)
     }
 
-    /// Returns this member's timeline and the recorded one if its own is older, unknown, or a different timeline with
-    /// the same ID.
+    /// Returns this member's timeline and the timeline recorded in the DCS if they do not match, or nil otherwise. They
+    /// do not match if this member's timeline is older or unknown, or has the recorded ID but was created by a
+    /// different promotion.
     static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
         guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.wasLastLeader else { return nil }
         guard let own = situation.timeline else { return (nil, recorded) }

@@ -17,7 +17,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case behind(MemberName, ByteCount)
     case olderTimeline(Timeline)
     case unknownTimeline
-    /// The member's timeline has the recorded ID but was created by another promotion.
+    /// The member's timeline has the same ID as the timeline recorded in the DCS, but was created by a different
+    /// promotion.
     case conflictingTimeline(Timeline)
     case notSynchronous
     case tooFewVotes(Int, needed: Int)
@@ -35,7 +36,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     /// The member received WAL so recently that the leader might still be running.
     case raceBackoff(left: Duration)
     case notInFailsafeMap
-    /// The member has promised, or might have promised, to let these members continue in failsafe mode.
+    /// In failsafe mode, the member has promised, or might have promised, not to take over from these members while
+    /// they continue as primary without the DCS.
     case failsafePromise([MemberName])
     /// The outcome of the member's request for the leader lock is unknown.
     case lockOutcomeUnknown
@@ -127,8 +129,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 }
 
 extension Reason {
-    /// Converts the reason that ended a leaderless HA cycle into this member's obstacle. Returns nil if the reason does
-    /// not prevent promotion.
+    /// Converts the final reason of an HA cycle without a leader into the obstacle that prevents this member's
+    /// promotion. Returns nil if the reason does not prevent promotion.
     package func obstacle(_ situation: Situation) -> PromotionObstacle? {
         switch self {
         case .notAllowedToLead, .demotedNotAllowed: .taggedNoFailover

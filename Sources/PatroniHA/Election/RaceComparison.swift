@@ -98,8 +98,9 @@ enum RaceComparison {
             }
             if isSynchronous(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
-                // The leader in `/sync` has every commit acknowledged since it was recorded there, so no unlisted
-                // replica has more of them.
+                // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member
+                // has every commit that was acknowledged since its name was written there, so those replicas cannot
+                // have more.
                 if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
             return tags(peer, response, situation).isEligibleForPromotion || isVoter(peer, situation)
@@ -124,11 +125,13 @@ enum RaceComparison {
         situation.observation.lastClusterWithLeader?.leader?.name
     }
 
-    /// Returns a decision to wait if an acknowledged commit might be missing, otherwise nil. The quorum in `/sync`
-    /// applies until a leader changes it, even if the replication mode has changed since.
+    /// With quorum commit, returns a decision to wait if too few voters confirm that this member has every acknowledged
+    /// commit. Otherwise returns nil. The quorum in `/sync` applies until a leader changes it, even if the replication
+    /// mode has changed since.
     static func checkQuorum(_ situation: Situation) -> Decision? {
         guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true else { return nil }
-        // A member that is not a voter needs one more vote in place of its own.
+        // If `/sync` does not list this member, its own LSN is not a vote, so one more vote is needed from the other
+        // members.
         let needed = sync.quorum + (sync.contains(situation.me) ? 0 : 1)
         let votes = votes(situation)
         if votes >= needed { return nil }
@@ -140,8 +143,9 @@ enum RaceComparison {
         isSynchronous(situation) && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
     }
 
-    /// Whether the peer is ahead. With synchronous replication, a newer timeline is ahead regardless of LSN, because a
-    /// voter that missed the last failover might have WAL that was never acknowledged.
+    /// Whether the peer's WAL is ahead of this member's WAL. With synchronous replication, a newer timeline is ahead
+    /// regardless of LSN, because a standby that missed the last failover might have a higher LSN from WAL that was
+    /// never acknowledged.
     private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
         if isSynchronous(situation), let theirs = peer.response?.timeline, let own = situation.timeline, theirs != own {
@@ -150,9 +154,11 @@ enum RaceComparison {
         return position > situation.position && !isCatchingUp(situation, with: peer)
     }
 
-    /// Whether this member is only slightly behind a peer because both are still receiving WAL. If their source keeps
-    /// writing, each member would always find the others ahead, although a streaming member catches up within moments.
-    /// This applies to a standby cluster, to one that was promoted without a leader until it has one, and to the
+    /// Whether this member is only slightly behind a peer because both are still receiving WAL. Such lag is ignored in
+    /// the leader race. Otherwise, while the upstream keeps writing, each member would always find the others ahead and
+    /// none would be promoted.
+    ///
+    /// This happens in a standby cluster, in a standby cluster that was promoted while it had no leader, and among the
     /// replicas of a primary that keeps writing after its agent died.
     private static func isCatchingUp(_ situation: Situation, with peer: PeerStatus) -> Bool {
         let isFed = isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !isSynchronous(situation)

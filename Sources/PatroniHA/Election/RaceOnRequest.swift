@@ -56,14 +56,15 @@ enum RaceOnRequest {
         },
     ]
 
-    /// Whether the request is due. A scheduled switchover is ignored if the leader fails before the scheduled time.
+    /// Whether there is a switchover or failover request that applies now. A scheduled switchover is ignored if the
+    /// leader fails before the scheduled time.
     static func isDue(_ situation: Situation) -> Bool {
         guard let request = situation.failoverRequest else { return false }
         return request.scheduledAt.map { $0.time <= situation.observation.wallTime } ?? true
     }
 
-    /// Whether to keep waiting for the candidate. If it responds but does not acquire the lock within `ttl`, it cannot
-    /// reach the DCS.
+    /// Whether to keep waiting for the requested candidate to acquire the leader lock. The wait ends after `ttl`,
+    /// because a candidate that responds but has not acquired the lock by then cannot reach the DCS.
     static func isWithinGracePeriod(_ situation: Situation) -> Bool {
         situation.isUnlocked(forLessThan: situation.settings.ttl)
     }

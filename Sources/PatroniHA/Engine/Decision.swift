@@ -5,7 +5,8 @@ import PatroniSupport
 
 /// The result of evaluating the rules for one observation.
 package enum Decision: Sendable, Hashable, Codable {
-    /// A fact is missing. The agent obtains it and evaluates the rules again.
+    /// The rules need a fact that is not known yet, such as the status of the other members. The agent obtains the fact
+    /// and evaluates the rules again.
     case fetch(FactRequest)
     /// The agent performs the action, records the result and evaluates the rules again.
     case act(Action, because: Reason)
@@ -13,7 +14,7 @@ package enum Decision: Sendable, Hashable, Codable {
     case settled(Reason, again: Duration?)
     /// The agent must exit, because continuing could cause damage.
     case halt(Reason)
-    /// The agent must exit before it has joined the cluster, and leaves PostgreSQL untouched.
+    /// The agent must exit without joining the cluster, and must leave PostgreSQL untouched.
     case withdraw(Reason)
 
     private enum CodingKeys: String, CodingKey { case fetch = "ask", act, settled, halt, withdraw }
@@ -34,7 +35,7 @@ package enum FactRequest: Sendable, Hashable, Codable {
     case upstream(FollowTarget)
     /// Query which of these members can still reach the leader.
     case leaderReachability(MemberName, [MemberName])
-    /// Check once more whether the unresponsive primary shows a sign of life.
+    /// Check once more whether this member's unresponsive primary is still alive.
     case liveness
 
     private enum CodingKeys: String, CodingKey { case statusOfPeers, failsafe, upstream, leaderReachability = "whoHears", liveness }
@@ -45,9 +46,10 @@ package enum FactRequest: Sendable, Hashable, Codable {
 package enum Action: Sendable, Hashable, Codable {
     case renewLeaderLock
     case acquireLeaderLock
-    /// Release the leader lock. If a final LSN is available, it is recorded as this leader's last position.
+    /// Release the leader lock. If PostgreSQL's final LSN is known, it is recorded in the DCS as this leader's last
+    /// position.
     case releaseLeaderLock
-    /// Remove the operator's request after it has been handled.
+    /// Remove the operator's switchover or failover request from the DCS after it has been handled.
     case clearFailoverRequest
     case createInitializeKey
     case writeInitialize(SystemIdentifier)
@@ -55,23 +57,26 @@ package enum Action: Sendable, Hashable, Codable {
     case cancelInitialize
     /// Write this member's copy of the dynamic configuration, because the DCS has none.
     case restoreConfiguration
-    /// Record in the history where the last timeline ended.
+    /// Record in the DCS `history` key where the previous timeline ended.
     case recordHistory
     /// Report this member's new role to the callbacks and the DCS.
     case announceRole(MemberRole)
-    /// Set the role after a bootstrap. The callbacks see a regular start at the next observation (HA-054, HA-056).
+    /// Set this member's role after a bootstrap without reporting a role change. The callbacks run for a regular start
+    /// when PostgreSQL is next observed (HA-054, HA-056).
     case assumeInitialRole(MemberRole)
     /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
     case resumeReplay
     /// Disconnect from a leader that has lost the leader lock.
     case disconnectUpstream
-    /// Disconnect from a leader that still holds the leader lock, and persist the seal on disk.
+    /// For a sealed failover, stop receiving WAL from an unresponsive leader that still holds the leader lock, and
+    /// record that commitment (the seal) on disk.
     case seal(Seal)
-    /// Replace the leader in `/sync`, and take the leader lock with the same request.
+    /// Complete a sealed failover. Write this member as the leader in `/sync`, and take the leader lock in the same DCS
+    /// request.
     case takeOver
     /// Take the leader lock back from the member that holds it in a restored DCS.
     case reclaimLeaderLock
-    /// Rewrite `/sync` and the timeline claim in a restored DCS.
+    /// Rewrite `/sync` and the reserved timeline ID in a DCS that was restored from a backup.
     case repairRestoredKeys
     case begin(Job)
     /// Cancel the running job and everything that it started.
@@ -201,7 +206,8 @@ package enum CloneSource: Sendable, Hashable, Codable {
 package enum Demotion: Sendable, Hashable, Codable {
     /// Perform a fast shutdown. The DCS is unreachable, so the leader lock cannot be released.
     case offline
-    /// On an operator's request, checkpoint, shut down, and release the leader lock once a member has received all WAL.
+    /// On an operator's request, run a checkpoint, shut down, and release the leader lock once another member has
+    /// received all WAL.
     case graceful(FailoverRequest)
     /// Shut down without a checkpoint and release the leader lock.
     case immediate

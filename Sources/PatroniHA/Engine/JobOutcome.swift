@@ -2,13 +2,14 @@
 
 import PatroniClusterModel
 
-/// How this member obtained its own timeline. PostgreSQL cannot distinguish two promotions with the same timeline ID.
+/// Tracks a timeline that this member created by a promotion. The timeline ID alone does not show which member created
+/// a timeline, because two promotions can choose the same ID.
 package enum OwnTimelineState: Sendable, Hashable, Codable {
     /// A promotion has started, and the new timeline ID is not known yet.
     case pending
     case created(Timeline)
-    /// The server was a primary before this agent started. Its timeline is treated as its own until it receives WAL
-    /// from another server.
+    /// PostgreSQL was already a primary before this agent started, and its timeline ID has not been read yet. The
+    /// timeline is treated as created by this member until PostgreSQL receives WAL from another server.
     case inheritedUnknown
     case inherited(Timeline)
 
@@ -21,12 +22,12 @@ package enum Divergence: Sendable, Hashable, Codable {
     case none
     /// This member has WAL that the leader never had.
     case diverged
-    /// The comparison has not succeeded yet.
+    /// The comparison of this member's WAL with the leader's history has not succeeded yet.
     case unknown(String)
     /// pg_rewind was tried and failed.
     case rewindFailed(String)
-    /// This member is on a different timeline with the same ID. Streaming would mix the two, and pg_rewind detects no
-    /// difference.
+    /// This member's timeline has the same ID as the leader's, but was created by a different promotion. The member
+    /// must be reinitialized, because streaming would mix the two timelines and pg_rewind detects no difference.
     case needsReinit(String)
 
     private enum CodingKeys: String, CodingKey { case unchecked, none, diverged, unknown, rewindFailed, needsReinit = "needsCopy" }
@@ -36,7 +37,7 @@ package enum Divergence: Sendable, Hashable, Codable {
 package enum BootstrapProgress: Sendable, Hashable, Codable {
     case inactive
     case running
-    /// The database is running, but the DCS has not been updated yet.
+    /// The new database is running, but the new cluster has not been published in the DCS yet.
     case finished
     case failed(String)
 

@@ -11,8 +11,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var tags: Tags
     package var settings: ClusterSettings
     package var dcs: DCSView
-    /// The last cluster state that had a leader. Member keys expire together with the leader lock, so a race among the
-    /// remaining members would omit some (HA-383).
+    /// The cluster as last read from the DCS while it had a leader. It is kept because member keys can expire together
+    /// with the leader lock, and the leader race must still include those members (HA-383).
     package var lastClusterWithLeader: Cluster?
     package var directory: DataDirectory
     package var server: ServerStatus
@@ -36,9 +36,9 @@ package struct Observation: Sendable, Hashable, Codable {
     package var isShuttingDown: Bool
     package var failsafe: FailsafeView
     package var sealing = SealingView()
-    /// Set while another agent has this member's name, or might have.
+    /// Set while another agent uses, or might be using, this member's name.
     package var nameConflict: NameConflict?
-    /// Set from a restore of the DCS until a leader has rewritten its keys.
+    /// Set after the DCS was restored from a backup, until a leader has rewritten the restored keys.
     package var rollback: DCSRollback?
     /// True if the running postmaster received a promotion request and has not been seen as a primary since.
     package var hasPromotionRequest: Bool?
@@ -82,8 +82,8 @@ package struct Observation: Sendable, Hashable, Codable {
 
 /// The result of reading the DCS in this HA cycle.
 package enum DCSView: Sendable, Hashable, Codable {
-    /// The case is indirect because an HA cycle copies its observation dozens of times, and a cluster is expensive to
-    /// copy.
+    /// The cluster was read successfully. The case is indirect because an HA cycle copies its observation dozens of
+    /// times, and a cluster is expensive to copy.
     indirect case cluster(Cluster)
     /// The DCS did not respond, so the current leader is unknown.
     case unreachable(DCSError)
@@ -91,8 +91,8 @@ package enum DCSView: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case cluster, unreachable = "silent" }
 }
 
-/// The time until which this member can assume that it holds the leader lock. It is measured from before the renewal
-/// was sent, so it always expires before the lock does in the DCS (HA-382).
+/// The time until which this member can assume that it holds the leader lock. The lease is measured from just before
+/// the renewal request was sent, so it always expires before the lock expires in the DCS (HA-382).
 package enum Lease: Sendable, Hashable, Codable {
     case none
     case held(until: Moment)

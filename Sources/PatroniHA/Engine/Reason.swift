@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// The reason for a decision.
 package enum Reason: Sendable, Hashable, Codable {
-    // Leading and following
+    // Reasons for leading or for following a leader.
     case leading
     case primaryWithoutLockWhilePaused
     /// PostgreSQL is running normally but rejects the agent's connection.
@@ -66,7 +66,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case leaderUnreachable(MemberName)
     case leaderReachable(MemberName, by: MemberName)
     case sealed(against: MemberName)
-    /// This member's final LSN is needed for the election, so it must not receive any more WAL.
+    /// This member stops receiving WAL from the former leader, because the election needs this member's final LSN.
     case disconnectingFromFormerLeader
     case tooFewSeals(Int, needed: Int)
     case yieldingTakeover(to: MemberName)
@@ -161,17 +161,21 @@ package enum Reason: Sendable, Hashable, Codable {
     // Duplicate members and a restored DCS
     /// The leader lock has this member's name, but another agent acquired it.
     case lockHeldByOtherAgent
-    /// This agent has not won the lock that has its name, and the member is not eligible.
+    /// The leader lock is released. It has this member's name, but this agent did not win it in an election, and this
+    /// member is not eligible for promotion.
     case releasedUnverifiedLock(PromotionObstacle)
-    /// A member allows a primary with this member's name to continue in failsafe mode.
+    /// Another member has agreed to let a primary with this member's name continue in failsafe mode, and that primary
+    /// belongs to a different agent.
     case otherAgentInFailsafe
     case waitingInEmptyDCS(left: Duration)
     case reclaimingLock
     case repairingRestoredKeys
     case releasedRestoredLock
-    /// The leader from before the restore can have a valid lease for this long.
+    /// The DCS was restored from a backup. The member that was the leader before the restore can still have a valid
+    /// lease for the time `left`.
     case waitingAfterRestore(MemberName, left: Duration)
-    /// Too few of these members have confirmed that this one has all acknowledged commits.
+    /// The DCS was restored from a backup, and too few of the listed members have confirmed that this member has all
+    /// acknowledged commits.
     case unconfirmedAfterRestore([MemberName])
 
     // Switchover and failover

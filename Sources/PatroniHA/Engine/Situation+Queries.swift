@@ -11,7 +11,8 @@ extension Situation {
     package var runningServer: RunningServer? { observation.server.running }
     package var isPrimary: Bool { observation.server.isPrimary }
     package var isEligibleForPromotion: Bool { observation.tags.isEligibleForPromotion }
-    /// In maintenance mode no watchdog is required.
+    /// Why the required watchdog is unusable, or nil. The value is always nil in maintenance mode, where no watchdog is
+    /// required.
     package var watchdogProblem: String? { isPaused ? nil : observation.watchdogProblem }
     package var job: Job? { observation.job?.job }
 
@@ -27,7 +28,8 @@ extension Situation {
     package var timeline: Timeline? { runningServer?.timeline ?? controlData?.timeline }
     package var position: LSN { runningServer?.position ?? .zero }
 
-    /// Whether this member's timeline has the recorded ID but was created by another promotion.
+    /// Whether this member's timeline has the same ID as the timeline recorded in the DCS, but was created by a
+    /// different promotion.
     package var hasConflictingTimeline: Bool {
         timeline != nil
             && ruleState.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?.timeline.next == timeline
@@ -43,9 +45,9 @@ extension Situation {
         }
     }
 
-    /// Whether an operator's restart starts this server as a primary. A responsive server keeps its role. A stopped or
-    /// unresponsive server becomes a primary only if no other member can have been promoted. Its files do not prove
-    /// that, because a copy of a primary looks the same.
+    /// Whether a restart requested by an operator starts PostgreSQL as a primary. A responsive server keeps its role. A
+    /// stopped or unresponsive server starts as a primary only if no other member can have been promoted. The data
+    /// directory alone does not prove that, because a copy of a primary looks the same.
     package var restartsAsPrimary: Bool {
         if let runningServer { return runningServer.isPrimary }
         guard ruleState.role == .primary else { return false }
@@ -58,8 +60,9 @@ extension Situation {
     /// commits.
     package var isOutsideSync: Bool { candidacy.isOutsideSync(me) }
 
-    /// Whether `/sync` shows this member as the most recent leader. The timeline history can be older, if an operator
-    /// promoted this member without the recorded timeline and it failed before recording its own.
+    /// Whether `/sync` shows this member as the most recent leader. `/sync` can be more recent than the timeline
+    /// history in the DCS. That happens if an operator promoted this member although it lacked the recorded timeline,
+    /// and the member failed before it recorded its new timeline.
     package var wasLastLeader: Bool { candidacy.wasLastLeader(me) }
 
     /// Whether the leader lock has been free for less than `span`.
@@ -82,8 +85,9 @@ extension Situation {
         }
     }
 
-    /// Whether a promotion is running and PostgreSQL is still a replica. Maintenance mode protects only an existing
-    /// primary. This server might replay WAL for minutes and then accept writes after another leader has been chosen.
+    /// Whether a promotion is running and PostgreSQL is still a replica. Such a promotion needs a lease even in
+    /// maintenance mode, because PostgreSQL might replay WAL for minutes and then accept writes after another leader
+    /// has been chosen.
     var hasUnfinishedPromotion: Bool { job == .promote && runningServer?.isPrimary == false }
 
     /// Whether this cluster replicates from another cluster and has no primary of its own (HA-221).
@@ -101,12 +105,12 @@ extension Situation {
         return until - observation.now
     }
 
-    /// How long before the lease expires the primary starts to shut down. It is long enough for a fast shutdown, and
-    /// short enough not to demote a primary that could still renew.
+    /// How long before the lease expires the primary starts to shut down. The margin is long enough for a fast
+    /// shutdown, and short enough not to demote a primary that could still renew the leader lock.
     package var safetyMargin: Duration { settings.safetyMargin }
 
-    /// The other members that a leader race or switchover must query: those of the current cluster and of the last
-    /// cluster that had a leader (HA-095).
+    /// The other members that a leader race or switchover must query. These are the members that the DCS lists now or
+    /// listed when the cluster last had a leader (HA-095).
     package var otherMembers: [Member] {
         Self.otherMembers(
             cluster: cluster, last: observation.lastClusterWithLeader, me: me,
@@ -116,7 +120,7 @@ extension Situation {
     package static func otherMembers(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false) -> [Member]
     {
         var known: [MemberName: Member] = [:]
-        // In failsafe mode, every member in the map is included, even if it has no member key (HA-092).
+        // In failsafe mode, include every member listed in `/failsafe`, even if it has no member key (HA-092).
         for (name, address) in isFailsafe ? cluster?.failsafe ?? [:] : [:] where name != me {
             var member = Member(name: name)
             member.apiURL = address
@@ -141,8 +145,8 @@ extension Situation {
         moment.map { observation.now - $0 < span } ?? false
     }
 
-    /// Returns `decision` only if another member could be promoted. If the members have not been queried yet, requests
-    /// that first.
+    /// Returns `decision` if another member could be promoted, and nil otherwise. If the other members have not been
+    /// queried yet, returns a decision to query them.
     func whenFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
         guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
         return peers.contains { canBeSuccessor($0.name) && obstacle(for: $0) == nil } ? decision() : nil

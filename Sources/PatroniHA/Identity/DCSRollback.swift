@@ -3,14 +3,14 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The state that this member had seen before the DCS was rolled back. It applies until a leader has rewritten the
-/// keys.
+/// The cluster state that this member had seen before the DCS was rolled back to an older state. The rules use it until
+/// a leader has rewritten the DCS keys.
 package struct DCSRollback: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier?
     package var formerSync: SyncState
-    /// The timeline that the history recorded.
+    /// The timeline that the `history` key recorded before the rollback.
     package var formerTimeline: Timeline?
-    /// The newest timeline that was recorded or claimed.
+    /// The newest timeline that the DCS had recorded, or reserved for a promotion, before the rollback.
     package var newestTimeline: Timeline?
     package var formerLeader: MemberName?
     /// The time until which the former leader can accept writes, although the DCS does not show its lock.
@@ -28,31 +28,33 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 
     package init(formerSync: SyncState) { self.formerSync = formerSync }
 
-    /// Whether this member can take the lock back from `holder`. A lock that another member acquired after the restore
-    /// is respected.
+    /// Whether this member, as the leader from before the restore, can take the leader lock back from `holder`. It
+    /// cannot take a lock that another member acquired after the restore.
     package func allowsReclaim(from holder: MemberName?, at now: Moment) -> Bool {
         reclaimDeadline.map { now < $0 } == true && (holder == nil || holder == staleLeader)
     }
 }
 
-/// Compares each view of the DCS with values that only grow: key versions and timeline numbers.
+/// Detects a rollback of the DCS. Key versions and timeline IDs normally only increase, so the detector compares each
+/// DCS read with the highest values seen so far.
 package struct RollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
     private var sync = SyncState.none
     private var successorsVersion: KeyVersion?
-    /// Only a leader writes a missing `config` again, whereas any member can write `initialize`.
+    /// The last seen version of the `config` key. This key is tracked because only a leader re-creates it when it is
+    /// missing, whereas any member can re-create `initialize`.
     private var configurationVersion: KeyVersion?
     private var recordedTimeline: Timeline?
     private var newestTimeline: Timeline?
     private var systemIdentifier: SystemIdentifier?
     private var leader: MemberName?
-    /// When `leader` acquired the lock, or when the rollback happened if that is later.
+    /// When `leader` acquired the leader lock, or when the DCS rollback happened if that is later.
     private var leaderSince: Moment?
 
     package init() {}
 
-    /// Whether `view` lacks a change that this member has read or written. This proves a rollback only if `view` was read
-    /// from the DCS's quorum after this value was copied.
+    /// Whether `view` lacks a change that this member has already read or written. This proves a rollback only if
+    /// `view` comes from a quorum read of the DCS that started after this copy of the detector was made.
     package func isAhead(of view: Cluster) -> Bool {
         // A leader deletes `successors` when etcd is full, so only an older version of that key indicates a rollback,
         // and a missing key does not.
@@ -63,7 +65,9 @@ package struct RollbackDetector: Sendable, Hashable {
             || systemIdentifier != nil && view.initialize == .absent
     }
 
-    /// - Parameter reclaimDeadline: If this member is the leader, the time until which it can accept writes.
+    /// Records that the DCS was rolled back to `view`.
+    ///
+    /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
     package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         // After a second restore, the stale `/sync` from the first restore must not replace the last valid one.
         let isSyncStale = rollback.map { $0.staleSyncVersion == sync.version } ?? false
@@ -74,7 +78,8 @@ package struct RollbackDetector: Sendable, Hashable {
         new.formerLeader = rollback?.formerLeader ?? leader
         if new.formerLeader != nil, view.leaderName != new.formerLeader { new.formerLeaseEnd = now + ttl }
         (new.staleLeader, new.staleSyncVersion) = (view.leaderName, view.sync.version)
-        // A newer timeline shows that another member was promoted after this one.
+        // Do not reclaim the leader lock if the DCS has a newer timeline, because another member was then promoted
+        // after this member.
         if view.newestTimeline <= newestTimeline ?? Timeline(1) { new.reclaimDeadline = reclaimDeadline }
         self = RollbackDetector()
         rollback = new
@@ -87,7 +92,8 @@ package struct RollbackDetector: Sendable, Hashable {
         recordedTimeline = view.timeline
         configurationVersion = view.configuration?.version
         systemIdentifier = view.initialize.identifier
-        // A new cluster with the same name, for example after `patronictl remove`, is unrelated to the former one.
+        // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
+        // after `patronictl remove`, is unrelated to the former cluster.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
         if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
         guard let rollback, let leader, leader != me, !rollback.allowsReclaim(from: leader, at: now) else { return }
@@ -95,12 +101,14 @@ package struct RollbackDetector: Sendable, Hashable {
         let isAsBefore =
             leader == rollback.formerLeader && view.sync.unversioned == rollback.formerSync.unversioned
             && view.newestTimeline >= rollback.newestTimeline ?? Timeline(1)
-        // A restored lock that nobody renews expires within one ttl.
+        // A leader lock that is still held after twice the `ttl` is being renewed by a running leader, because a
+        // restored lock would have expired within one `ttl`.
         let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false
         if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
     }
 
-    /// A view that was requested before a write can arrive after it, so older versions are ignored.
+    /// Records the `/sync` state unless a newer version is already known. The response to a DCS read that was sent
+    /// before a write can arrive after that write.
     package mutating func recordWrite(_ state: SyncState) {
         if !state.version.precedes(sync.version) { sync = state }
     }
@@ -122,7 +130,7 @@ package struct RollbackDetector: Sendable, Hashable {
 }
 
 extension KeyVersion? {
-    /// Whether a key that had the `later` version is now absent or older.
+    /// Whether this key version is absent or older than `later`, a version that the same key had before.
     package func precedes(_ later: KeyVersion?) -> Bool {
         guard let later = later?.number else { return false }
         return self == nil || self?.number ?? later < later

@@ -5,16 +5,19 @@ import PatroniSupport
 
 /// Why this agent must not act under its member's name.
 package enum NameConflict: String, Sendable, Hashable, Codable {
-    /// The leader lock has this name, but was acquired by an agent of another origin, which might still be running.
+    /// The leader lock has this member's name, but was acquired by an agent on another host or before a reboot. That
+    /// agent might still be running.
     case lockHeldByOtherAgent
-    /// Another agent with this name is running, and it is the original.
+    /// Another agent with this member's name is running, and that agent keeps the name because it is the original.
     case duplicate
 }
 
-/// Detects a duplicate through the member key, because two agents that share a DCS cannot always reach each other. A
-/// running agent rewrites its key whenever the key differs from its own state. So if another agent repeatedly
+/// Detects another agent with the same member name. The detection uses the member key in the DCS, because two agents
+/// that share a DCS cannot always reach each other.
+///
+/// A running agent rewrites its member key whenever the key differs from its own state. So if another agent repeatedly
 /// overwrites this agent's write, that agent is running. A single overwrite proves nothing, because it can be a delayed
-/// write from a dead agent or a restored DCS.
+/// write from a dead agent or the result of a DCS restore.
 package struct DuplicateDetector: Sendable, Hashable {
     /// Another agent that uses this member's name.
     package struct OtherAgent: Sendable, Hashable {
@@ -25,19 +28,20 @@ package struct DuplicateDetector: Sendable, Hashable {
 
     package private(set) var ownInstance: AgentInstance
     package private(set) var conflict: NameConflict?
-    /// The other agent that was last proven to run.
+    /// The most recent other agent that was proven to be running under this member's name.
     package private(set) var otherAgent: OtherAgent?
-    /// Whether a postmaster was already running when this agent started, which shows that its predecessor ran on this
-    /// host. It is nil until the first HA cycle.
+    /// Whether a postmaster was already running when this agent started, which shows that the previous agent process
+    /// ran on this host. The value is nil until the first HA cycle.
     private var wasPostmasterRunningAtStart: Bool?
     private var hasSeenDCS = false
     private var hasEverWritten = false
     /// Whether this agent has written the member key since it last counted an overwrite.
     private var hasWrittenSinceOverwrite = false
-    /// The leader lock was free, or another member's, in the last view.
+    /// Whether the leader lock was free or held by another member at the previous DCS read.
     private var wasLockElsewhere = false
     private var isLockHeldFromOtherOrigin = false
-    /// The deadline for an agent that has just acquired the lock under this name to publish its member key.
+    /// The time until which this agent waits for another agent, which has just acquired the leader lock under the same
+    /// name, to publish its member key.
     private var publicationDeadline: Moment?
     private var overwriteCount = 0
     private var lastOverwrite: OtherAgent?
@@ -90,17 +94,18 @@ package struct DuplicateDetector: Sendable, Hashable {
         let isRepeated = lastOverwrite.map { $0.instance?.id == instance?.id && now - $0.at < ttl * 2 } ?? false
         overwriteCount = isRepeated ? overwriteCount + 1 : 1
         lastOverwrite = OtherAgent(instance: instance, at: now)
-        // Several writes from a predecessor on this host can still be in flight on a slow network.
+        // Require more overwrites from an agent on this host, because several writes from the previous agent process
+        // can still be in flight on a slow network.
         return overwriteCount >= (instance?.origin == ownInstance.origin ? 4 : 2)
     }
 
-    /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent might hold
-    /// the leader lock, its key keeps its addresses and only gains a `contender`, which the other agent reports and
-    /// removes.
+    /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent with this
+    /// name might hold the leader lock, its addresses stay in the key and this agent only adds itself as `contender` in
+    /// the JSON. The other agent then reports the conflict and removes that field.
     package func memberToPublish(_ member: Member, replacing stored: Member?) -> Member? {
         if conflict == .duplicate { return nil }
         if isLockHeldFromOtherOrigin { return stored?.contended(by: ownInstance) }
-        // The other agent's key must remain visible until the next view.
+        // During a conflict, do not overwrite the other agent's member key. The next DCS read must still show that key.
         if conflict != nil { return nil }
         var member = member
         member.instance = ownInstance

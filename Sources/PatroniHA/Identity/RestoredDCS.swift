@@ -1,5 +1,5 @@
-// Rules for a DCS that was restored from a backup or re-created. The leader repairs it, and elections do not rely on
-// its contents.
+// Rules for a DCS that was restored from a backup or re-created. The leader rewrites the outdated keys, and elections
+// do not rely on those keys until then.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -30,7 +30,8 @@ enum RestoredDCS {
             },
         ])
 
-    /// Conditions in addition to those of an ordinary election. A manual failover overrides them.
+    /// The additional rules of an election after the DCS was restored or re-created. A manual failover overrides these
+    /// rules.
     static let electionRules: [Rule] = [
         Rule(
             "empty-dcs",
@@ -75,7 +76,8 @@ enum RestoredDCS {
             "Enough members of the last /sync that this member saw must respond and not be ahead of it."
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
-            // Unless its timeline is out of date, the DCS might hold a `/sync` that was written after the restore.
+            // Check the current `/sync` as well, because it might have been written after the restore. It is skipped if
+            // the timeline in the DCS is out of date.
             let isStale = cluster.newestTimeline < rollback.newestTimeline ?? Timeline(1)
             let lists = isStale ? [rollback.formerSync] : [rollback.formerSync, cluster.sync]
             guard let list = lists.first(where: { !isConfirmed(by: $0, now) }) else { return nil }
@@ -102,7 +104,9 @@ enum RestoredDCS {
         return position > situation.position
     }
 
-    /// Every acknowledged commit is on the leader of `sync`, and on at least one of any `quorum + 1` of its standbys.
+    /// Whether this member is proven to have every commit that was acknowledged under `sync`. Each such commit is on
+    /// the leader of `sync`, and on at least one of any `quorum + 1` of its standbys. So this member must not be behind
+    /// that leader, or not behind that many standbys.
     private static func isConfirmed(by sync: SyncState, _ situation: Situation) -> Bool {
         guard let leader = sync.leader else { return true }
         let behind = (situation.facts.peers ?? []).filter { $0.response?.position != nil && !isAhead($0, situation) }

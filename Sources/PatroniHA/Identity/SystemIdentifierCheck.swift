@@ -29,7 +29,8 @@ enum SystemIdentifierCheck {
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
             ) { situation in
                 guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, situation.runningServer?.standby != nil,
-                    // A replica that this agent started itself might have been a primary before.
+                    // Skip this rule if this agent started the replica itself, because that server might have been a
+                    // primary before.
                     situation.ruleState.configuredUpstream == nil,
                     situation.cluster?.lastKnownLeader(situation.observation.lastClusterWithLeader) == nil
                 else { return nil }

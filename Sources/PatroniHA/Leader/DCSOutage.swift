@@ -1,5 +1,5 @@
-// Rules for when the DCS is unreachable. The leader might be unchanged, so a primary keeps running until its lease
-// expires.
+// Rules for when the DCS is unreachable. A primary keeps running until its lease expires, because no other member can
+// have become the leader before then.
 
 import PatroniClusterModel
 
@@ -50,8 +50,8 @@ enum DCSOutage {
             },
         ])
 
-    /// Whether the server was already stopped when this agent started, for example after an upgrade or a power failure.
-    /// It should then be started again.
+    /// Whether PostgreSQL was already stopped when this agent started, for example after an upgrade or a power failure.
+    /// In that case the rules start PostgreSQL read-only.
     private static func isFoundStopped(_ situation: Situation) -> Bool {
         situation.ruleState.hasSeenPostmaster != true && situation.remainingLease == .zero && situation.ruleState.bootstrap == .inactive
     }

@@ -69,8 +69,9 @@ enum Failsafe {
         return false
     }
 
-    /// The timeout for the members' responses. It is half of the remaining lease, which leaves time to read the DCS
-    /// again and retry, but at least two seconds for a slow network while the lease allows that.
+    /// The timeout for the other members' responses to a failsafe request. It is half of the remaining lease, which
+    /// leaves time to read the DCS again and retry. To allow for a slow network, it is at least two seconds if that
+    /// much of the lease remains.
     private static func timeout(_ situation: Situation) -> Duration {
         let left = situation.remainingLease - situation.safetyMargin
         return max(left / 2, min(.seconds(2), left))
@@ -80,8 +81,8 @@ enum Failsafe {
 /// One member's response to a failsafe request.
 package struct FailsafeReply: Sendable, Hashable, Codable {
     package enum Response: Sendable, Hashable, Codable {
-        /// The member agrees, and reports its LSN and the duration of its promise. A nil duration means its `ttl`,
-        /// which is assumed to equal this member's.
+        /// The member agrees that the primary continues. It reports its LSN, and for how long it promises not to take
+        /// over. A nil duration means the responding member's `ttl`, which is assumed to equal the local `ttl`.
         case accepted(LSN?, for: Duration?)
         case refused(String)
         /// The member did not respond, or its response was malformed.
@@ -126,7 +127,7 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
         return found
     }
 
-    /// The positions of the members that reported one (HA-215).
+    /// The LSN of each member that included an LSN in its response (HA-215).
     package var positions: [MemberName: LSN] {
         var found: [MemberName: LSN] = [:]
         for reply in replies {
@@ -135,11 +136,12 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
         return found
     }
 
-    /// Returns the lease after these responses. It is extended only if all members agree and it is still valid, and it
-    /// is never shortened.
+    /// Returns the lease after these responses. The lease is extended only if all members agree and it is still valid,
+    /// and it is never shortened.
     ///
-    /// A promise lasts `ttl`. The lease uses only as much of it as another DCS read and another round of requests need,
-    /// including retries, so that the loss of a member (HA-408) takes effect within that time.
+    /// A member promises not to take over for `ttl`. The lease is extended only by the time that another DCS read and
+    /// another round of requests need, including retries, so that the primary reacts to the loss of a member within
+    /// that time (HA-408).
     package func extendedLease(
         _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {

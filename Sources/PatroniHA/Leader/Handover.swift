@@ -8,8 +8,9 @@ import PatroniSupport
 package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     /// The LSN of the shutdown checkpoint.
     package var location: LSN
-    /// The LSN of the preceding record if that is a segment switch, otherwise of the checkpoint. This LSN is written to
-    /// the DCS, because a replica might never receive what follows a switch (HA-320, HA-385).
+    /// The LSN that the leader writes to the DCS as its last position. If the record before the shutdown checkpoint is
+    /// a WAL segment switch, this is the LSN of that record, because a replica might never receive what follows a
+    /// switch. Otherwise it is the LSN of the checkpoint (HA-320, HA-385).
     package var lastPosition: LSN
 
     private enum CodingKeys: String, CodingKey { case location, lastPosition }
@@ -34,8 +35,8 @@ package struct Handover: Sendable, Hashable {
     package enum Outcome: Sendable, Hashable {
         /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
         case release(to: MemberName, position: LSN)
-        /// No candidate has all WAL yet. Query them again after this delay if the postmaster is still running. After it
-        /// has exited, the lock is released regardless.
+        /// No candidate has all WAL yet. Query the candidates again after this delay if the postmaster is still
+        /// running. Once the postmaster has exited, the leader lock is released even if no candidate has all WAL.
         case retry(after: Duration)
         /// There is no candidate to query.
         case noCandidates
@@ -59,8 +60,9 @@ package struct Handover: Sendable, Hashable {
         return .retry(after: now - shutDownSince < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 
-    /// Whether the candidate is past the start of the checkpoint. At exactly that LSN it lacks the checkpoint record,
-    /// and the old primary would need a rewind afterwards. Patroni accepts that case.
+    /// Whether the candidate is eligible and its LSN is past the start of the shutdown checkpoint. A candidate at
+    /// exactly that LSN lacks the checkpoint record, so the old primary would need a rewind afterwards. Patroni, in
+    /// contrast, accepts such a candidate.
     private func hasAllWAL(_ peer: PeerStatus) -> Bool {
         guard let response = peer.response, response.isInRecovery, let position = response.position else { return false }
         let candidacy = Candidacy(cluster, settings)

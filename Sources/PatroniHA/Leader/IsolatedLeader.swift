@@ -52,8 +52,9 @@ enum IsolatedLeader {
             return name
         }
         guard situation.mayBeWritable else { return nil }
-        // A primary stays suspended while `/sync` names its successor, regardless of the current `synchronous_mode`. It
-        // cannot rewrite the key in that state, so it would stay suspended forever.
+        // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is off now.
+        // The primary stays suspended while `/sync` names another leader, and cannot rewrite the key in that state, so
+        // it would otherwise stay suspended forever.
         if situation.observation.sealing.isReplaced, !situation.settings.isSynchronous || situation.runningServer == nil,
             let name = cluster.sync.leader, !name.matches(situation.me)
         {

@@ -1,10 +1,12 @@
-// The agent has suspended the primary, because another member might take over before the lease expires.
+// Rules for a primary that the agent has suspended because another member might take over before the lease expires.
 
 import PatroniClusterModel
 
-/// A suspended server serves no clients. The suspension normally ends when the standbys respond, the DCS accepts a
-/// write or the lease expires. None of these happens in maintenance mode, or if the lease is extended while the DCS
-/// rejects writes.
+/// Restarts a primary as a replica if it has been suspended for longer than `ttl`, because a suspended server serves no
+/// clients.
+///
+/// A suspension normally ends when the standbys respond, the DCS accepts a write or the lease expires. None of these
+/// events happens in maintenance mode, or if the lease is extended while the DCS rejects writes.
 enum Suspension {
     static let table = RuleTable(
         "suspension", "The agent has suspended PostgreSQL to prevent split-brain.",

@@ -60,7 +60,8 @@ enum SwitchingOver {
             },
         ])
 
-    /// Returns the request if it is due. In maintenance mode, only a primary hands over.
+    /// Returns the switchover or failover request if it is due. In maintenance mode, a request is handled only if this
+    /// member is a primary and the request is not scheduled.
     private static func dueRequest(_ situation: Situation) -> FailoverRequest? {
         guard let request = situation.failoverRequest, !situation.isPaused || situation.isPrimary else { return nil }
         guard let time = request.scheduledAt?.time else { return request }
@@ -73,7 +74,8 @@ enum SwitchingOver {
             guard situation.cluster?.member(member.name) != nil else { return false }
             switch situation.candidacy.obstacle(for: member.name, member.tags, chosen: request.candidate) {
             case .notChosen, .notSynchronous: return false
-            // All other members are queried, so that their obstacles can be reported.
+            // Query the remaining members even if they cannot be promoted, so that the reason can be reported to the
+            // operator.
             default: return true
             }
         }

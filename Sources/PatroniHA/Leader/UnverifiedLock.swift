@@ -1,9 +1,10 @@
-// The leader lock has this member's name, but this agent had no valid lease when it found the lock.
+// Rules for a leader lock that has this member's name, although this agent had no valid lease when it found the lock.
 
 import PatroniClusterModel
 
-/// The lock can come from a restored DCS, from a previous agent, or from a request whose response was lost. It does not
-/// prove that this member won an election, so the member is compared with the others before it becomes a primary.
+/// Compares this member with the other members before it becomes a primary under a leader lock that it might not have
+/// won in an election. Such a lock can come from a restored DCS, from the previous agent process, or from a request
+/// whose response was lost.
 enum UnverifiedLock {
     static let table = RuleTable(
         "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
@@ -23,7 +24,8 @@ enum UnverifiedLock {
             },
         ])
 
-    /// A higher failover priority of another member is no reason to change the leader.
+    /// Returns the reason why this member would lose an election, or nil. A higher failover priority of another member
+    /// is ignored, because it is not a reason to change the leader.
     private static func obstacle(_ situation: Situation) -> PromotionObstacle? {
         guard situation.runningServer != nil else { return successorOfStoppedServer(situation) }
         if situation.isOutsideSync, situation.settings.synchronousMode == .on { return .notSynchronous }
@@ -37,7 +39,8 @@ enum UnverifiedLock {
         return nil
     }
 
-    /// A stopped server has no LSN to compare, but a newer timeline shows that another member has replaced it.
+    /// Returns an obstacle if another member has a newer timeline, which shows that it has replaced this member as the
+    /// primary. Only timelines are compared, because the stopped local server has no LSN.
     private static func successorOfStoppedServer(_ situation: Situation) -> PromotionObstacle? {
         guard let own = situation.controlData?.newestTimeline, let cluster = situation.cluster else { return nil }
         let newest = max(own, cluster.newestTimeline)
@@ -51,7 +54,8 @@ enum UnverifiedLock {
     }
 }
 
-/// Protects an agent that was started after a restore of the DCS, and so cannot compare the DCS with an earlier view.
+/// Defers to a member that is ahead on a timeline that the DCS never recorded. This rule protects an agent that was
+/// started after a restore of the DCS, and so cannot detect the restore from its own earlier reads.
 enum UnrecordedTimeline {
     static let rule = Rule(
         "unrecorded-timeline",

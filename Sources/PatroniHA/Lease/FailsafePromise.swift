@@ -3,7 +3,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// This member's promise not to take over from `leader` before `until`. A promise ends only by expiring.
+/// This member's promise, in failsafe mode, not to take over from `leader` before `until`. The promise cannot be
+/// withdrawn and ends only when it expires.
 package struct FailsafePromise: Sendable, Hashable, Codable {
     package var leader: MemberName
     package var connectionURL: String?
@@ -27,8 +28,8 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 
     package func isValid(at now: Moment) -> Bool { now < until }
 
-    /// Returns the cluster with this leader and its slot positions filled in, although the DCS no longer shows it
-    /// (HA-217).
+    /// Returns `cluster` with the promised leader and its slot positions filled in, although the DCS no longer shows
+    /// that leader (HA-217).
     package func applied(to cluster: Cluster) -> Cluster {
         var result = cluster
         result.leader = Leader(name: leader)
@@ -71,16 +72,18 @@ package enum FailsafeRefusal: Sendable, Hashable {
 
 /// This member's current failsafe state.
 package struct FailsafeView: Sendable, Hashable, Codable {
-    /// The members that must agree before this member continues without the DCS. It is nil if this member is not in the
-    /// failsafe map and therefore cannot continue.
+    /// The members that must agree before this member continues as primary without the DCS. The value is nil if
+    /// `/failsafe` does not list this member, which therefore cannot continue.
     package var peers: [MemberName: String]?
-    /// This member's promise to another member.
+    /// This member's promise not to take over from a primary that cannot reach the DCS.
     package var promise: FailsafePromise?
     /// The holder of the leader lock at the last DCS read, and the time of that read.
     package var lastLeader: ObservedLockHolder?
-    /// When the agent started. It has no record of the promises that an earlier agent made.
+    /// When this agent started. Any failsafe promises that the previous agent process made before this time are
+    /// unknown.
     package var startedAt: Moment?
-    /// The members that have notified this agent that they stepped down, which voids earlier promises to them.
+    /// The members that have notified this agent that they stepped down as primary. Earlier failsafe promises to these
+    /// members no longer apply.
     package var steppedDownMembers: [MemberName]?
 
     private enum CodingKeys: String, CodingKey { case peers = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left" }
@@ -107,8 +110,8 @@ package struct FailsafeView: Sendable, Hashable, Codable {
         self.startedAt = startedAt
     }
 
-    /// Returns the DCS state for the rules. If there is no leader lock, the member that holds this member's promise is
-    /// treated as the leader (HA-019).
+    /// Returns the DCS state as the rules see it. If the leader lock is free but this member has promised not to take
+    /// over from a primary, that primary is treated as the leader (HA-019).
     func applied(to dcs: DCSView, me: MemberName, at now: Moment) -> DCSView {
         guard case .cluster(let cluster) = dcs, cluster.isUnlocked, let promise, promise.isValid(at: now),
             promise.leader != me
@@ -131,7 +134,8 @@ extension Situation {
         if requester == me || isAcquiringLock || mayBeWritable || willBeWritable { return .selfIsLeader }
         if remainingLease > .zero || holdsLeaderLock { return .selfIsLeader }
         if let promised = promisedLeader, promised != requester { return .otherLeader(promised) }
-        // A member that was seen with the leader lock might have renewed it just before.
+        // Refuse if a member other than the requester held the leader lock within the last `ttl`. That member might
+        // have renewed the lock just before it was seen, so its lease might still be valid.
         if let last = observation.failsafe.lastLeader, last.name != requester, isWithin(settings.ttl, of: last.at) {
             return last.name == me ? .selfIsLeader : .otherLeader(last.name)
         }

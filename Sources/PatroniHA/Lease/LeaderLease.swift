@@ -6,25 +6,32 @@ import PatroniSupport
 
 /// Tracks every event that concerns the leader lock, and is the only place that computes these four values:
 ///
-/// - ``claim``: this member's view of its lease, which the rules use.
-/// - ``limitForJobs``: the time until which a job can create or keep a primary.
-/// - ``deadline``: when the guards terminate a writable PostgreSQL, even if the agent cannot.
-/// - ``watchdogDeadline``: the same for a guard that can only reset the host. It also covers a primary that no member
-///   could replace, and must be disabled once no write is possible (HA-170, HA-293).
+/// ``currentLease`` is this member's view of its lease, which the rules use.
 ///
-/// A lease is measured from before its request was sent, so it expires before the lock does in the DCS (HA-382).
+/// ``limitForJobs`` is the time until which a job can create or keep a primary.
+///
+/// ``fencingDeadline`` is when the fencer terminates a writable PostgreSQL, even if the agent is frozen.
+///
+/// ``watchdogDeadline`` is the same deadline for the watchdog, which can only reset the host. It also covers a primary
+/// that no member could replace, and must be disabled once no write is possible (HA-170, HA-293).
+///
+/// A lease is measured from just before its request was sent, so it expires before the lock expires in the DCS
+/// (HA-382).
 package struct LeaderLease: Sendable, Hashable {
     package private(set) var currentLease = Lease.none
-    /// The state on which the last leader race was decided. It is kept until the race is over.
+    /// The DCS state on which this member's last attempt to acquire the leader lock was based. It is kept until the
+    /// leader race is over.
     package private(set) var raceSnapshot: LeaderRaceSnapshot?
-    /// This member's promise to another leader not to acquire the lock.
+    /// This member's promise, in failsafe mode, not to acquire the leader lock while another primary continues without
+    /// the DCS.
     package private(set) var failsafePromise: FailsafePromise?
-    /// The fencing deadline, or nil if it has not been set yet. Until then, a primary left running by an earlier agent
-    /// is fenced when that agent's lease expires.
+    /// The time at which the fencer terminates a writable PostgreSQL, or nil if this agent has not set it yet. While it
+    /// is nil, a primary left running by the previous agent process is fenced when the lease of that process expires.
     package private(set) var fencingDeadline: Limit?
     package private(set) var watchdogDeadline = Limit.unlimited
 
-    /// Incremented whenever the claim is given up, so that responses to earlier requests can be ignored.
+    /// A counter that is incremented whenever the lease is given up, so that responses to earlier lock requests can be
+    /// ignored.
     private var epoch = 0
     /// The number of pending lock releases. The lock must not be requested until they have finished.
     private var pendingReleases = 0
@@ -32,20 +39,21 @@ package struct LeaderLease: Sendable, Hashable {
     /// The lease duration that the DCS last granted.
     private var grantedDuration: Duration?
 
-    /// Whether maintenance mode is on. No other member takes over then, and no primary is stopped.
+    /// Whether maintenance mode is on. In maintenance mode no other member takes over, and no primary is stopped.
     package var isPaused = false { didSet { updateDeadlines() } }
-    /// Whether the cluster has ever had other members, or nil if that is not known yet. A sole member cannot be
-    /// replaced. Other members can return after a long absence, so the agent persists this flag next to the data.
+    /// Whether the cluster has ever had other members, or nil if that is not known yet. A sole member is not fenced,
+    /// because no member can replace it. The agent persists this flag next to the data, because other members can
+    /// return after a long absence.
     package private(set) var hasHadOtherMembers: Bool?
-    /// Whether the DCS has been read. Until then, a running replica might have a pending promotion from an earlier
-    /// agent.
+    /// Whether this agent has read the DCS. Until it has, a running replica might still have a promotion request from
+    /// the previous agent process.
     private var hasSeenDCS = false
-    /// Whether PostgreSQL accepts writes, or will once the leader lock leads to its promotion.
+    /// Whether PostgreSQL accepts writes, or is about to be promoted because this member holds the leader lock.
     private var mayWrite = true
     /// Whether PostgreSQL is running as a replica and no job is changing that.
     private var isStandby = false
-    /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. No writes are
-    /// assumed until a connection shows its role or another job starts.
+    /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. PostgreSQL is
+    /// assumed not to accept writes until a connection shows its role or another job starts.
     private var isStartingAsReplica = false
     /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
     private var hasWrittenLastRecord = false
@@ -81,12 +89,11 @@ package struct LeaderLease: Sendable, Hashable {
         return if case .held(let end) = currentLease { .until(end) } else { .until(Moment(nanoseconds: 0)) }
     }
 
-    /// Returns the deadline to pass to the guards after a change, or nil if there is nothing to update.
+    /// Returns the deadline to pass to the fencer after a change, or nil if there is nothing to update.
     ///
-    /// A lease can expire while it is not enforced: in maintenance mode, on a replica, or on a sole member. When it is
-    /// enforced again because the DCS is back, its expiry does not mean that the primary was replaced, and this agent
-    /// can still renew the lock or stop PostgreSQL. The agent therefore gets one HA cycle before the guards terminate
-    /// PostgreSQL.
+    /// A lease can expire while it is not enforced: in maintenance mode, on a replica, or on a sole member. If it is
+    /// enforced again later because the DCS is back, the expiry does not mean that the primary was replaced. The agent
+    /// therefore gets one HA cycle to renew the leader lock or stop PostgreSQL before the fencer terminates PostgreSQL.
     package func deadlineUpdate(since old: LeaderLease, at now: Moment) -> Limit? {
         guard case .until(let end)? = fencingDeadline, end <= now else { return fencingDeadline }
         if fencingDeadline == old.fencingDeadline { return nil }
@@ -96,12 +103,14 @@ package struct LeaderLease: Sendable, Hashable {
     /// The maximum duration of an HA cycle in which every step is slow.
     static let maximumCycleDuration: Duration = .seconds(10)
 
-    /// Whether the running job creates a primary. Such a job needs a valid lease and gets no extra HA cycle.
+    /// Whether the running job promotes PostgreSQL or starts it as a primary. Such a job needs a valid lease, so an
+    /// expired deadline is not extended for it.
     private var makesPrimary: Bool { job == .promote || job == .start(.primary) }
 
     package func isValid(at now: Moment) -> Bool { currentLease.isValid(at: now) }
-    /// Returns a shorter renewal interval if the DCS grants less than `ttl`, so that a response can be as late as with
-    /// other backends. Returns nil if one renewal per HA cycle is enough.
+    /// Returns how often to renew the leader lock if the DCS grants a lease shorter than `ttl`. The more frequent
+    /// renewals tolerate the same response delay as with other DCS types. Returns nil if one renewal per HA cycle is
+    /// enough.
     package func renewalInterval(ttl: Duration) -> Duration? {
         guard case .held = currentLease, let grantedDuration, grantedDuration < ttl else { return nil }
         return grantedDuration / 3
@@ -134,8 +143,8 @@ package struct LeaderLease: Sendable, Hashable {
         return makeRequest(at: now)
     }
 
-    /// Begins a request for a free lock. `cluster` is the state on which the race was decided, and it is recorded
-    /// whether or not a response arrives.
+    /// Begins a request for a free leader lock. `cluster` is the DCS state on which the rules decided to acquire the
+    /// lock. That state is recorded even if the DCS never responds.
     package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> LockRequest? {
         guard let request = beginLockRequest(at: now, me: me) else { return nil }
         raceSnapshot = LeaderRaceSnapshot(cluster)
@@ -147,8 +156,8 @@ package struct LeaderLease: Sendable, Hashable {
         LockRequest(sent: now, wasHeld: isValid(at: now), epoch: epoch)
     }
 
-    /// Must be called after every request, even if there was no response. Returns nil if the claim was given up in the
-    /// meantime, in which case the response is ignored.
+    /// Records the result of a request for the leader lock. It must be called after every request, even if there was no
+    /// response. Returns nil and ignores the response if the lease was given up in the meantime.
     ///
     /// The lease never exceeds `ttl`, even if the DCS grants more, because the other members assume `ttl` while the DCS
     /// is unreachable.
@@ -174,7 +183,7 @@ package struct LeaderLease: Sendable, Hashable {
         return response.outcome
     }
 
-    /// Gives up the claim. Responses to pending requests cannot renew it.
+    /// Gives up the lease. Responses to pending lock requests cannot renew it.
     package mutating func giveUp() {
         currentLease = .none
         epoch += 1
@@ -186,8 +195,8 @@ package struct LeaderLease: Sendable, Hashable {
         giveUp()
     }
 
-    /// Records that a release has finished, so the lock is gone or will expire. If the DCS did not respond, the race
-    /// state is kept.
+    /// Records that a release of the leader lock has finished, so the lock is gone or will expire. If the DCS did not
+    /// respond, the snapshot of the last leader race is kept.
     package mutating func endRelease(_ outcome: WriteOutcome) {
         pendingReleases -= 1
         if case .unknown = outcome { return }
@@ -196,11 +205,11 @@ package struct LeaderLease: Sendable, Hashable {
 
     // MARK: Failsafe mode
 
-    /// Records the members' responses to a failsafe request and returns the resulting claim.
+    /// Records the members' responses to a failsafe request and returns the resulting lease.
     package mutating func record(
         _ responses: FailsafeResponses, for request: LockRequest, at now: Moment, _ settings: ClusterSettings
     ) -> Lease {
-        // The claim was given up in the meantime, so the responses refer to a lease that no longer exists.
+        // Ignore the responses if the lease was given up after the failsafe request was sent.
         guard request.epoch == epoch else { return .none }
         currentLease = responses.extendedLease(currentLease, sentAt: request.sent, receivedAt: now, settings)
         if responses.areUnanimous, case .held(let end) = currentLease { failsafeAgreedUntil = end }
@@ -208,7 +217,8 @@ package struct LeaderLease: Sendable, Hashable {
         return currentLease
     }
 
-    /// Records a promise. This must happen before the promise is sent.
+    /// Records this member's failsafe promise not to take over. It must be recorded before the response is sent to the
+    /// primary.
     package mutating func recordPromise(_ promise: FailsafePromise) { self.failsafePromise = promise }
 
     // MARK: Leader race
@@ -224,7 +234,7 @@ package struct LeaderLease: Sendable, Hashable {
         updateDeadlines()
     }
 
-    /// Records that an earlier agent of this member has seen other members.
+    /// Records that the cluster had other members before this agent started.
     package mutating func recordOtherMembers() {
         hasHadOtherMembers = true
         updateDeadlines()
@@ -234,7 +244,8 @@ package struct LeaderLease: Sendable, Hashable {
     package mutating func recordOwnSyncWrite() { raceSnapshot?.recordOwnSyncWrite() }
     package mutating func recordTakeover(_ state: SyncState, from old: SyncState) { raceSnapshot?.recordTakeover(state, from: old) }
 
-    /// Ends the race, because its winner now has the role that the cluster requires of its leader.
+    /// Ends the leader race if the lease is valid. It is called when this member has won the race and PostgreSQL has
+    /// the role that the cluster requires of its leader.
     package mutating func finishRace(at now: Moment) {
         if raceSnapshot?.canEnd == true, isValid(at: now) { raceSnapshot = nil }
     }
@@ -253,8 +264,8 @@ package struct LeaderLease: Sendable, Hashable {
 
     package mutating func recordPromotionRequest() { isPromotionRequested = true }
 
-    /// Records that the rules cancelled the job. A promotion is subject to the lease again, so it stops its server even
-    /// in maintenance mode.
+    /// Records that the rules cancelled the running job. A cancelled promotion is limited by the lease again, so the
+    /// job stops PostgreSQL even in maintenance mode.
     package mutating func recordJobCancellation() { isPromotionRequested = false }
 
     /// Records that a job has ended. PostgreSQL is treated as a possible primary until the next observation.
@@ -265,10 +276,11 @@ package struct LeaderLease: Sendable, Hashable {
         updateDeadlines()
     }
 
-    /// Records the observed state of PostgreSQL. The deadline of a released lease stays until the server can no longer
-    /// write, and no job can change that without a lease.
+    /// Records the observed state of PostgreSQL. After the lease was given up, the fencing deadline stays in force
+    /// until PostgreSQL can no longer accept writes. No job can make PostgreSQL writable again without a new lease.
     package mutating func observe(_ server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
-        // During a shutdown, a query result can be older than the last WAL record.
+        // Do not reset the flag during a shutdown, because a query that shows a running server might have been answered
+        // before the last WAL record was written.
         if server == .stopped || server.running != nil && !isStopping { hasWrittenLastRecord = false }
         self.mayWrite = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
@@ -276,8 +288,8 @@ package struct LeaderLease: Sendable, Hashable {
         if currentLease != .none { return updateDeadlines() }
         switch server {
         case .stopped: disarm()
-        // An earlier agent might have requested this replica's promotion, so its deadline stays until the DCS has been
-        // read.
+        // Remove the deadlines for a running replica, but not before the DCS has been read. The previous agent process
+        // might have requested this replica's promotion, so the deadline that it set must stay until then.
         case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil): disarm()
         case .running, .starting, .unresponsive: break
         }
@@ -288,11 +300,12 @@ package struct LeaderLease: Sendable, Hashable {
         watchdogDeadline = .unlimited
     }
 
-    /// Removes both deadlines, so that the guards do not terminate a server that the agent deliberately leaves running.
+    /// Removes both deadlines, so that neither the fencer nor the watchdog terminates a server that the agent
+    /// deliberately leaves running.
     package mutating func disarm() { (fencingDeadline, watchdogDeadline) = (.unlimited, .unlimited) }
 
     private mutating func updateDeadlines() {
-        // Maintenance mode also suspends a deadline that an earlier agent has set.
+        // In maintenance mode, also lift a fencing deadline that the previous agent process has set.
         if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = currentLease else { return }
         watchdogDeadline = isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)

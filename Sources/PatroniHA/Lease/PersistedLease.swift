@@ -1,10 +1,11 @@
-// The lease that an agent persists next to the data, so that its successor can use it if the DCS is unreachable.
+// The lease that an agent saves next to the data, so that it can still be used after an agent restart if the DCS is
+// unreachable.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// No other member can have become the leader before `until`. This member's next agent can therefore continue until
-/// then, using the lease and failsafe mode just as this agent would.
+/// A lease that is saved on disk. No other member can have become the leader before `until`, so a restarted agent can
+/// keep the primary running until then, and can extend the lease in failsafe mode.
 package struct PersistedLease: Sendable, Hashable {
     package var member: MemberName
     package var until: Moment

@@ -5,13 +5,14 @@ import PatroniClusterModel
 /// A state machine for a promotion. Call ``next()``, perform the step, and pass the result to ``record(_:)``, until the
 /// step is ``Step/finished(_:)``.
 ///
-/// The guards are armed first, so that there is never a primary without them. Then the operator's script runs. The DCS
-/// is checked again, because this host might have been frozen since the election. `/sync` is written before the
-/// promotion, so that no commit is acknowledged that the next election would lose (HA-189). Finally a timeline ID is
-/// reserved and PostgreSQL is promoted.
+/// The fencer and the watchdog are armed first, so that a primary never runs without them. Then the operator's
+/// `pre_promote` script runs. The DCS is checked again, because this host might have been frozen since the election.
+/// `/sync` is written before the promotion, so that no commit is acknowledged that the next election would lose
+/// (HA-189). Finally a timeline ID is reserved and PostgreSQL is promoted.
 package struct Promotion: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
-        /// Arm the guards that fence a primary when its lease expires. They must be active before the promotion.
+        /// Arm the fencer and the watchdog, which stop a primary when its lease expires. They must be active before the
+        /// promotion.
         case armGuards
         /// Run the operator's `pre_promote` script.
         case runPrePromoteScript
@@ -19,7 +20,8 @@ package struct Promotion: Sendable, Hashable {
         case verifyInDCS
         /// Write `/sync` if it still has the version that the election was based on.
         case writeSync(SyncState, ifVersion: KeyVersion?)
-        /// Set the standbys that the first commit waits for. Nil selects the operator's configured value.
+        /// Set `synchronous_standby_names`, so that the first commit waits for these standbys. Nil selects the value
+        /// that the operator configured.
         case setSynchronousStandbyNames(SynchronousNames?)
         /// Reserve a timeline ID. The DCS assigns each ID to only one promotion.
         case claimTimeline
@@ -52,12 +54,13 @@ package struct Promotion: Sendable, Hashable {
         case guardsMissing(String)
         case scriptEnded
         case scriptFailed(String)
-        /// No other member has been the leader since the election. The value holds the current replication mode and
-        /// `/sync` as of the election.
+        /// No other member has been the leader since the election. The associated value holds the current replication
+        /// mode, and the contents of `/sync` at the time of the election.
         case noInterveningLeader(SynchronousInputs)
         case interveningLeader(String)
         case dcsUnreachable(DCSError)
-        /// `isOurs` is true if the write conflicted but the key already has the intended value.
+        /// The write to `/sync` has finished. `isOurs` is true if the write conflicted but the key already has the
+        /// intended value.
         case syncWritten(WriteOutcome, isOurs: Bool)
         case standbyNamesSet
         case standbyNamesNotSet(String)
@@ -69,7 +72,7 @@ package struct Promotion: Sendable, Hashable {
         case serverNotStopped(String)
         case lockReleased
         case paused
-        /// The lease has expired or the job was cancelled.
+        /// The step was not performed, because the lease has expired or the job was cancelled.
         case refused(String)
 
         private enum CodingKeys: String, CodingKey {
@@ -103,8 +106,9 @@ package struct Promotion: Sendable, Hashable {
             self.supportsQuorumCommit = supportsQuorumCommit
         }
 
-        /// The synchronous state after the takeover. In priority mode, only the new primary is listed at first. With
-        /// quorum commit, the other voters stay listed, but the old leader does not (HA-189, HA-190, HA-195).
+        /// The synchronous replication state after the promotion. In priority mode, `/sync` lists only the new primary
+        /// at first. With quorum commit, the other voters stay listed, but the old leader is removed (HA-189, HA-190,
+        /// HA-195).
         var takeover: QuorumTakeover {
             isQuorum
                 ? QuorumTakeover(sync, me: me)
@@ -127,7 +131,7 @@ package struct Promotion: Sendable, Hashable {
 
     package enum Outcome: Sendable, Hashable, Codable {
         case succeeded
-        /// The leader race starts again. This server is not at fault.
+        /// The promotion did not take place, through no fault of this server, and the leader race starts again.
         case postponed(String)
         case failed(String)
 
@@ -173,15 +177,15 @@ package struct Promotion: Sendable, Hashable {
             finalOutcome = .failed(why)
             step = wasTold ? .stopServer : .finished(finalOutcome)
         case (.stopServer, .serverStopped): step = .releaseLock
-        // The leader lock must be kept, because this server might still become a primary.
+        // If PostgreSQL could not be stopped, keep the leader lock, because this server might still become a primary.
         case (.stopServer, .serverNotStopped): step = .finished(finalOutcome)
         case (.releaseLock, .lockReleased), (.pause, .paused): step = .finished(finalOutcome)
         default: break
         }
     }
 
-    /// Handles the outcome of writing `/sync`. If another member changed it since the race, this member might no longer
-    /// be synchronous, so the promotion is abandoned and the race starts again.
+    /// Handles the outcome of writing `/sync`. If another member changed the key since the leader race, this member
+    /// might no longer be a synchronous standby, so the promotion is abandoned and the race starts again.
     private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
         case .written: step = .setSynchronousStandbyNames(terms?.standbyNames)

@@ -67,8 +67,8 @@ enum JobInProgress {
             },
         ])
 
-    /// How long replay can stall during a promotion. A single WAL record can take long to replay, for example if it
-    /// removes thousands of files.
+    /// How long WAL replay can make no progress before a promotion counts as stalled. The timeout is long because a
+    /// single WAL record can be slow to replay, for example if it removes thousands of files.
     static let replayStallTimeout: Duration = .seconds(60)
 
     /// Returns the timeout of the running start, or nil if the job does not start a primary.
@@ -87,7 +87,8 @@ enum JobInProgress {
     }
 
     private static func hasLostLeaderLock(_ situation: Situation) -> Bool {
-        // The DCS might have been read before this member's takeover.
+        // Another leader in the DCS does not count if this member has just taken over in a sealed failover, because the
+        // DCS was read before that takeover.
         if let leader = situation.leader {
             return leader != situation.me && !(situation.hasPerformed(.takeOver) && situation.facts.lockAcquisition == .held)
         }

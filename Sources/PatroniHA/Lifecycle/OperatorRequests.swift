@@ -9,8 +9,8 @@ package struct RestartRequest: Sendable, Hashable {
     package var role: MemberRole?
     /// Restart only if `server_version_num` is lower than this (HA-411).
     package var onlyIfVersionBelow: Int?
-    /// Restart only if a changed setting is pending a restart. `false` is equivalent to nil, but a scheduled restart
-    /// echoes it, as Patroni does.
+    /// Restart only if a changed setting is pending a restart. `false` has the same effect as nil, but is kept because
+    /// the description of a scheduled restart includes it, as in Patroni.
     package var onlyIfPending: Bool?
     /// The start fails if it takes longer than this. If nil, `primary_start_timeout` applies.
     package var timeout: Duration?
@@ -74,8 +74,8 @@ package enum RestartCondition: String, Sendable, Hashable {
 }
 
 extension OperatorRequest {
-    /// Decides on the request. The observation must be current, because a stale one could cause a leader to be
-    /// reinitialized.
+    /// Accepts or rejects the operator's request. The observation must be current, because a stale observation could
+    /// cause a leader to be reinitialized.
     package func evaluate(_ observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> OperatorRequestOutcome {
         switch self {
         case .restart(let request):
@@ -103,7 +103,8 @@ extension OperatorRequest {
 }
 
 extension RestartRequest {
-    /// Returns the first condition that is not met, or nil if all are met. Patroni logs the last one instead.
+    /// Returns the first restart condition that is not met, or nil if all are met. Patroni logs the last unmet
+    /// condition instead.
     fileprivate func unmetCondition(by observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> RestartCondition? {
         if onlyIfPending == true, !isRestartPending { return .pending }
         if let onlyIfVersionBelow, let version = observation.server.running?.version, version >= onlyIfVersionBelow { return .version }

@@ -92,7 +92,7 @@ package struct Shutdown: Sendable, Hashable {
         /// received all WAL. With archiving it is always kept, because the last segment still has to be archived, and
         /// the LSN in the DCS is not updated (HA-394).
         case becomingStandby(isArchiving: Bool)
-        /// The rules halted before this member became part of the cluster (HA-031).
+        /// The rules made the agent exit before this member became part of the cluster (HA-031).
         case neverJoined
 
         private enum CodingKeys: String, CodingKey { case handingOver, becomingStandby, neverJoined }
@@ -192,7 +192,8 @@ package struct Shutdown: Sendable, Hashable {
         phase = .handingOver(handover, handover.candidates.isEmpty ? .writePosition(then: nil) : .ask)
     }
 
-    /// Returns the LSN to publish. A cluster that becomes a standby cluster continues from the checkpoint itself.
+    /// Returns the LSN to write to the DCS as the leader's last position. If the cluster is becoming a standby cluster,
+    /// this is the LSN of the shutdown checkpoint, because the cluster continues from there.
     private func position(_ checkpoint: ShutdownCheckpoint) -> LSN {
         if case .becomingStandby = purpose { checkpoint.location } else { checkpoint.lastPosition }
     }

@@ -68,18 +68,19 @@ package struct StopSupervision: Sendable, Hashable {
 
     /// The timeout for a stalled WAL sender, an immediate shutdown and a frozen server.
     package static let stallTimeout: Duration = .seconds(5)
-    /// The interval at which a WAL sender is signalled again. After the first signal it tries to notify its replica.
+    /// The interval at which a stalled WAL sender is signalled again. One signal might not be enough, because after the
+    /// first signal the sender tries to notify its replica.
     package static let resignalInterval: Duration = .seconds(1)
 
-    /// How long archiving one file can take when nothing else is pending. The file is archived again after the next
-    /// start.
+    /// How long the shutdown waits for the archiving of one WAL file when nothing else is pending. If the timeout
+    /// expires, the file is archived again after the next start.
     package static let archiveTimeout: Duration = .seconds(60)
 
     /// When the shutdown was requested.
     package var requestedAt: Moment
     /// The value of `primary_stop_timeout`, if it applies (HA-147).
     package var stopTimeout: Duration?
-    /// How long to wait for clients that ignore a fast shutdown, which is `ttl`.
+    /// How long to wait for client sessions that ignore a fast shutdown. The value is `ttl`.
     package var clientTimeout: Duration
     /// The maximum duration of the whole shutdown, derived from the start timeout.
     package var overallTimeout: Duration
@@ -100,7 +101,7 @@ package struct StopSupervision: Sendable, Hashable {
         var signalledAt: Moment?
     }
 
-    /// - Parameter isPrimary: If false, `primary_stop_timeout` does not apply.
+    /// Starts supervising a shutdown. `primary_stop_timeout` applies only if `isPrimary` is true.
     package init(_ mode: StopMode, requestedAt: Moment, settings: ClusterSettings, isPrimary: Bool) {
         self.requestedAt = requestedAt
         stopTimeout = isPrimary ? settings.effectiveStopTimeout : nil
@@ -123,7 +124,8 @@ package struct StopSupervision: Sendable, Hashable {
             immediateSince = now
             return cause == .frozen ? .kill(cause) : .stopImmediately(cause)
         }
-        // The shutdown checkpoint is being written, and its duration depends on the disk.
+        // Keep waiting while clients are disconnecting or the shutdown checkpoint is being written. The duration of the
+        // checkpoint depends on the disk.
         if snapshot.clientCount > 0 || snapshot.control == .shuttingDown { return .wait }
         let stuck = stuckSenders(snapshot, now).filter { pid in
             senders[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
@@ -137,7 +139,8 @@ package struct StopSupervision: Sendable, Hashable {
         if let stopTimeout, taken >= stopTimeout { return .stopTimeout }
         if snapshot.isFrozen, taken >= Self.stallTimeout { return .frozen }
         if snapshot.clientCount > 0, taken >= clientTimeout { return .clients }
-        // `pg_control` shows "shut down", so an immediate shutdown loses nothing.
+        // Stop waiting for a slow archiver. `pg_control` already shows "shut down", so an immediate shutdown loses
+        // nothing.
         if isShutDown, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let archiving,
             now - archiving.since >= Self.archiveTimeout
         {

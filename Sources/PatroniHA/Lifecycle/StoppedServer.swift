@@ -100,8 +100,8 @@ enum StoppedServer {
         guard situation.holdsLeaderLock, situation.controlData?.state.wasPrimary == true, situation.ruleState.role != .demoted else {
             return false
         }
-        // A standby cluster has no primary. A server that crashed while it was still a primary is first recovered and
-        // shut down cleanly.
+        // In a standby cluster, start as a primary only if the server crashed while it was still a primary. It then
+        // completes crash recovery and is shut down cleanly, because a standby cluster has no primary.
         return !situation.isStandbyCluster || situation.ruleState.crashedAt != nil && situation.ruleState.role == .primary
     }
 
@@ -109,8 +109,8 @@ enum StoppedServer {
         situation.holdsLeaderLock && situation.isStandbyCluster && situation.ruleState.crashedAt != nil && situation.ruleState.role == .standbyLeader
     }
 
-    /// Returns the upstream while there is no leader. Only the remote source is available then, even in maintenance
-    /// mode.
+    /// Returns the upstream for a member of a standby cluster that has no leader. The remote primary is then the only
+    /// available source, even in maintenance mode.
     private static func target(_ situation: Situation) -> FollowTarget {
         situation.observation.tags.isArchiveOnly ? .nobody : .remote
     }

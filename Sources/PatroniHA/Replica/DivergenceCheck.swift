@@ -38,7 +38,7 @@ package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
                 self = .standby(timeline, replayed: end)
                 return
             }
-            // The server has not recovered any WAL yet, so it was a primary before.
+            // A server without a minimum recovery point has not replayed any WAL yet, so treat it as a former primary.
             fallthrough
         case .shutDown:
             guard let timeline = control.timeline, let checkpoint = control.checkpoint else { return nil }
@@ -48,7 +48,7 @@ package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// The result of the check.
+/// The result of checking whether the local WAL has diverged from the leader's history.
 package enum DivergenceVerdict: Sendable, Hashable {
     /// All local WAL is part of the leader's history.
     case notDiverged
@@ -77,7 +77,7 @@ package struct TimelineRange: Sendable, Hashable {
 /// The result of comparing the WAL bytes of two servers.
 package enum WALComparison: Sendable, Hashable {
     case equal
-    /// The WAL differs in the part that starts at this LSN, although the timeline ID is the same.
+    /// The two servers have different WAL in the part that starts at this LSN, although the timeline ID is the same.
     case different(at: LSN)
     /// The WAL no longer exists or cannot be read.
     case unknown(String)
@@ -121,9 +121,9 @@ package enum DivergenceCheck {
         }
     }
 
-    /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none.
-    /// pg_rewind would start there, so its bytes are worth comparing. The parameters are those of
-    /// ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
+    /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none. The
+    /// caller compares the bytes of this range, because pg_rewind assumes that they are identical. The parameters are
+    /// those of ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
     package static func lastCommonRange(
         _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -133,7 +133,7 @@ package enum DivergenceCheck {
             case .standby(_, let replayed): replayed
             case .formerPrimary(_, let checkpoint): checkpoint
             }
-        // If one history is missing, the other is used for both servers.
+        // If one server's timeline history is missing, use the other server's history for both.
         let ours = (ownHistory ?? history).ranges(until: local.timeline, end: end)
         let theirs = (history ?? ownHistory).ranges(until: leaderTimeline, end: leaderEnd ?? end)
         var common: TimelineRange?
@@ -144,9 +144,9 @@ package enum DivergenceCheck {
         return common.flatMap { $0.begin < $0.end ? $0 : nil }
     }
 
-    /// Returns the ranges to compare for timelines that a stopped server has received but not replayed. They are newer
-    /// than its control data, and it follows them as soon as it starts. Returns nil if they are not part of the
-    /// leader's history.
+    /// Returns the WAL ranges to compare for timelines that a stopped server has received but not replayed. These
+    /// timelines are newer than the timeline in `pg_control`, and the server follows them as soon as it starts. Returns
+    /// nil if they are not part of the leader's history.
     package static func unreplayedRanges(
         after local: LocalWALEnd, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
         history: TimelineHistory?
@@ -156,8 +156,8 @@ package enum DivergenceCheck {
         for mine in TimelineHistory?.some(own).ranges(until: newest, end: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
-            // The first record of a timeline contains its creation time, and no commit fits before the end of that
-            // record.
+            // Compare only the first record of the timeline. That record contains the timeline's creation time, and no
+            // commit fits before its end.
             let end = LSN(mine.begin.rawValue + firstRecordLength)
             pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: end))
         }
@@ -166,9 +166,10 @@ package enum DivergenceCheck {
 
     private static let firstRecordLength: UInt64 = 80
 
-    /// Refines a verdict with the byte comparison of
-    /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Timeline IDs and LSNs cannot distinguish
-    /// two promotions at the same LSN. Neither can pg_rewind, which would keep WAL that the leader never had.
+    /// Refines a verdict with the result of comparing the WAL bytes in
+    /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Only the bytes can distinguish two
+    /// promotions that have the same timeline ID and LSN. pg_rewind does not detect that case, and would keep WAL that
+    /// the leader never had.
     package static func evaluate(
         _ verdict: DivergenceVerdict, bytes: WALComparison, of part: TimelineRange
     ) -> DivergenceVerdict {
@@ -179,7 +180,8 @@ package enum DivergenceCheck {
     }
 
     /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
-    /// there is none. Members in different network partitions can assign the same ID to their promotions.
+    /// there is none. This can happen if members in different network partitions choose the same timeline ID for their
+    /// promotions.
     private static func forkEvidence(
         of local: LocalWALEnd, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
@@ -197,7 +199,8 @@ package enum DivergenceCheck {
         }
     }
 
-    /// A primary sends only WAL that it has written, so an LSN beyond its end must come from another server.
+    /// Returns a description of the conflict if `position` is beyond the end of the leader's WAL. A primary sends only
+    /// WAL that it has written, so such WAL must have come from another server.
     private static func end(_ leaderEnd: LSN?, isBehind position: LSN, _ timeline: Timeline) -> String? {
         guard let leaderEnd, position > leaderEnd else { return nil }
         return "we are at \(position) of timeline \(timeline), the leader only at \(leaderEnd)"

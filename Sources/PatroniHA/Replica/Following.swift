@@ -113,8 +113,8 @@ enum Following {
         Rule(rule.name, rule.explanation) { situation in situation.isPaused ? nil : rule.decide(situation) }
     }
 
-    /// Whether the replica was recently pointed at this upstream. If something overrides the setting, retrying
-    /// immediately would restart PostgreSQL in a loop.
+    /// Whether the replica was already pointed at its desired upstream within the last `loop_wait`. The rules then wait
+    /// before they retry, because PostgreSQL would be restarted in a loop if something overrides the setting.
     static func wasRecentlyRetargeted(_ situation: Situation) -> Bool {
         situation.ruleState.configuredUpstream == target(situation) && situation.isWithin(situation.settings.loopWait, of: situation.ruleState.upstreamChangedAt)
     }
@@ -137,8 +137,9 @@ enum Following {
         return own >= theirs
     }
 
-    /// Returns the upstream to use while the cluster has no leader. A leader that lost its lock or its agent might
-    /// still send acknowledged WAL. A running replica keeps its upstream for the same reason.
+    /// Returns the upstream for a replica that starts while the cluster has no leader, which is normally the last known
+    /// leader. That server might still send acknowledged WAL although it has lost its leader lock or its agent. A
+    /// running replica keeps its upstream for the same reason.
     static func lastTarget(_ situation: Situation) -> FollowTarget {
         guard let last = situation.observation.lastClusterWithLeader, let leader = last.leader?.name, leader != situation.me,
             !situation.observation.tags.isArchiveOnly, last.leaderMember?.connectionURL != nil,

@@ -3,15 +3,18 @@
 import PatroniClusterModel
 
 extension Situation {
-    /// This member's timeline began at a recovery target and is newer than any that the DCS records. The last leader's
-    /// LSN belongs to the abandoned timeline, so the distance from it is not replication lag.
+    /// Whether this member's data was restored by point-in-time recovery. That is the case if its timeline began at a
+    /// recovery target and is newer than any timeline in the DCS. The last leader's LSN then belongs to the abandoned
+    /// timeline, so the distance from that LSN is not replication lag.
     ///
-    /// False once this agent has seen another leader: the cluster has then continued without the restore.
+    /// The value is false once this agent has seen another leader, because the cluster has then continued without the
+    /// restore.
     var isRestoredToEarlierPoint: Bool {
         guard let row = observation.timelineOrigin, let timeline, timeline > cluster?.timeline ?? Timeline(1),
             observation.lastClusterWithLeader?.leader?.name ?? me == me
         else { return false }
-        // PostgreSQL writes these reasons untranslated. A plain promotion has "no recovery target specified".
+        // Match the reason in the timeline history file, which PostgreSQL never translates. A promotion without a
+        // recovery target has the reason "no recovery target specified".
         return ["before ", "after ", "at restore point ", "reached consistency"].contains { row.reason.hasPrefix($0) }
     }
 }

@@ -16,7 +16,8 @@ enum Rejoining {
     static let whileRunning = [
         compare, rewindCheckpoint, rewindLater, rewind, cloneAfterFailedRewind, cloneDiverged, needsReinit,
     ].map(Following.whenNotPaused)
-    /// The rules for a standby leader. The rewind job itself checks the remote primary's checkpoint.
+    /// The rules for a standby leader. They do not wait for a checkpoint on the remote primary, because the rewind job
+    /// checks that itself.
     static let whileStandbyLeader = [compare, rewindLater, rewind].map(Following.whenNotPaused)
 
     private static let notReady = Rule(
@@ -126,7 +127,8 @@ enum Rejoining {
         switch situation.ruleState.divergence {
         case .unchecked: true
         case .unknown: !situation.isWithin(retryDelay(situation), of: situation.ruleState.divergenceCheckedAt)
-        // A later leader might have the same history as this member.
+        // Compare again after `ttl` even if a reinitialization is needed, because a later leader might have the same
+        // history as this member.
         case .needsReinit: !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
         case .none: Following.shouldStream(situation) && !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
         case .diverged, .rewindFailed: false
@@ -139,8 +141,8 @@ enum Rejoining {
         situation.isStandbyCluster && situation.runningServer != nil ? situation.settings.ttl : situation.settings.loopWait
     }
 
-    /// Whether the leader reports that it is a running primary. The remote primary of a standby cluster has no member
-    /// key, so it is always tried.
+    /// Whether the leader reports that it is a running primary. The result is always true in a standby cluster, because
+    /// the remote primary has no member key to check.
     static func isLeaderReady(_ situation: Situation) -> Bool {
         if situation.isStandbyCluster { return true }
         guard let leader = situation.cluster?.leaderMember else { return false }

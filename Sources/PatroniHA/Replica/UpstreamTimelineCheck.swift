@@ -2,10 +2,12 @@
 
 import PatroniClusterModel
 
-/// Streaming replication requests a timeline by ID and overwrites local WAL. PostgreSQL cannot distinguish two
-/// promotions with the same ID, and members that run Patroni do not reserve IDs (``TimelineClaim``). Before a replica
-/// connects to a new upstream, its timeline must therefore be verified: either it was streamed from the member that
-/// created it, or it is compared with the leader's.
+/// Verifies a replica's timeline before the replica connects to a new upstream. The timeline must either have been
+/// streamed from the member that created it, or be compared with the leader's timeline.
+///
+/// The check is needed because streaming replication requests a timeline by ID and overwrites local WAL. PostgreSQL
+/// cannot distinguish two promotions with the same ID, and members that run Patroni do not reserve IDs
+/// (``TimelineClaim``).
 enum UpstreamTimelineCheck {
     static let rules: [Rule] = [
         Rule(
@@ -44,7 +46,8 @@ enum UpstreamTimelineCheck {
         }
     }
 
-    /// Whether the timelines must be compared. Timeline 1 never needs it, because no promotion created it.
+    /// Whether the replica's timeline must be compared with the leader's before the upstream is changed. Timeline 1 is
+    /// never compared, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
         guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
             let own = situation.runningServer?.timeline, own > Timeline(1), Following.target(situation) != .nobody,
@@ -60,8 +63,9 @@ enum UpstreamTimelineCheck {
         return creator == nil || creator == streamed.leader
     }
 
-    /// Returns the upstream for a server that is about to start. A former primary has all the WAL that it needs to
-    /// accept read-only connections, but a replica or a new clone might not.
+    /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until its
+    /// WAL is known not to have diverged. It has all the WAL that it needs to accept read-only connections, whereas a
+    /// replica or a new clone might need its upstream for that.
     static func initialTarget(_ target: FollowTarget, _ situation: Situation) -> FollowTarget {
         situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster ? .nobody : target
     }

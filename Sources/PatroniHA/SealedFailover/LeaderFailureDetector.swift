@@ -3,26 +3,30 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The leader is considered unreachable only if both its agent and its PostgreSQL stop responding. A dead agent with a
-/// running PostgreSQL is no reason for a failover, and such an agent could not suspend writes either.
+/// Detects a failed leader for sealed failover. The leader is considered unreachable only if both its agent and its
+/// PostgreSQL stop responding. A dead agent with a running PostgreSQL is not a reason for a failover, and such an agent
+/// could not suspend writes either.
 package struct LeaderFailureDetector: Sendable, Hashable {
     private enum ProbeResult: Sendable, Hashable {
         case notProbed
         case unreachable(at: Moment)
-        /// This result stands until the next heartbeat, unless the leader's fencer is about to terminate the server.
+        /// The leader's PostgreSQL responded. It is not probed again before the next heartbeat, unless the leader's
+        /// fencer is about to terminate it.
         case alive(askAgain: Moment?)
     }
 
     package private(set) var leader: MemberName?
     private var lastHeartbeatAt = Moment(nanoseconds: 0)
-    /// The stamp of the list that the leader's last heartbeat carried.
+    /// The version of the takeover list (the standbys that can take over in a sealed failover) that the leader's last
+    /// heartbeat carried.
     private var lastHeartbeatListVersion: KeyVersion?
     private var probeResult = ProbeResult.notProbed
     private var silenceTimeout = Heartbeat.promiseDuration
-    /// Whether the leader's fencer terminates PostgreSQL when the promises expire, so that the server is down by then
-    /// even if only the agent died.
+    /// Whether the leader's fencer terminates its PostgreSQL when the standbys stop answering heartbeats. If so, that
+    /// PostgreSQL is down before a takeover even if only the leader's agent died.
     private var isLeaderFenced = false
-    /// When the longest promise to this leader expires. Lowering `sealed_failover_silence` does not shorten it.
+    /// The time until which this member has promised, in its heartbeat responses, not to take over from this leader.
+    /// Lowering `sealed_failover_silence` does not shorten an existing promise.
     private var promisedUntil = Moment(nanoseconds: 0)
 
     package init() {}
@@ -48,7 +52,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         guard leader != nil else { return nil }
         return switch probeResult {
         case .notProbed: lastHeartbeatAt + Heartbeat.promiseDuration / 2
-        // PostgreSQL might come back without its agent.
+        // Keep probing an unreachable PostgreSQL, because it might come back without its agent.
         case .unreachable(let at): at + Heartbeat.promiseDuration / 2
         case .alive(let again): again
         }
@@ -65,15 +69,15 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         return leader
     }
 
-    /// Whether the other standbys have also had time to detect the failure. They received the same last heartbeat and
-    /// use the same timeout.
+    /// Whether the other standbys have also had time to detect that the leader is unreachable. They received the same
+    /// last heartbeat and use the same timeout as this member.
     package func isUnreachableForAll(at now: Moment) -> Bool {
         unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= silenceTimeout + .milliseconds(200)
     }
 
-    /// Whether this member can seal on `list`. A leader relies on promises only once its heartbeats carry the list's
-    /// current version. If the list has changed since the last heartbeat, the leader was alive until then and might no
-    /// longer allow a sealed failover.
+    /// Whether this member is allowed to seal (stop receiving WAL from the unreachable leader) on this version of the
+    /// takeover list. The leader's last heartbeat must have carried the same version. If the list has changed since,
+    /// the leader was alive until then and might no longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
         unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil && lastHeartbeatListVersion != nil
             && list.qualifiedVersion == lastHeartbeatListVersion

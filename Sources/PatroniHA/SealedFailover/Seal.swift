@@ -3,12 +3,13 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Once the unsealed standbys are too few to confirm a commit, the most advanced sealed standby has every acknowledged
-/// commit. The seal is therefore persisted, and only a newer ``TakeoverList`` ends it. A leader that is still alive
-/// writes such a list.
+/// A standby's commitment to receive no more WAL from a leader that it considers dead. Once the unsealed standbys are
+/// too few to confirm a commit, the most advanced sealed standby has every acknowledged commit. A seal is therefore
+/// saved on disk, and ends only when the DCS has a newer ``TakeoverList``. A leader that is still alive writes such a
+/// list.
 package struct Seal: Sendable, Hashable, Codable {
     package var leader: MemberName
-    /// The stamp of the list on which the standby sealed.
+    /// The version of the takeover list that was current when the standby sealed.
     package var version: KeyVersion
 
     private enum CodingKeys: String, CodingKey { case leader, version }
@@ -18,7 +19,8 @@ package struct Seal: Sendable, Hashable, Codable {
         self.version = version
     }
 
-    /// Whether the seal still applies. No member can take over on a version that has been replaced.
+    /// Whether the seal still applies. It ends when the takeover list has a newer version, because no member can take
+    /// over on the replaced version.
     package func applies(to cluster: Cluster) -> Bool {
         cluster.sync.version == version || cluster.successors.qualifiedVersion == version
     }
@@ -41,13 +43,15 @@ package struct Seal: Sendable, Hashable, Codable {
     }
 }
 
-/// The current sealing state, as input for the rules.
+/// This member's state in a sealed failover (a failover that does not wait for the leader lock to expire), as input for
+/// the rules.
 package struct SealingView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
     package var unreachableLeader: MemberName?
     /// The leader has been unreachable long enough for all standbys that cannot reach it to have reported that.
     package var isUnreachableForAll = false
-    /// The list has not changed since the leader's last heartbeat, so this member can seal.
+    /// Whether this member is allowed to seal, that is, to stop receiving WAL from the unreachable leader. The takeover
+    /// list must not have changed since the leader's last heartbeat.
     package var maySeal = false
     package var seal: Seal?
     /// This member no longer receives WAL, and its seal is persisted.
@@ -56,7 +60,8 @@ package struct SealingView: Sendable, Hashable, Codable {
     package var isReachableByAnyMember = true
     /// On a primary, whether the standbys sealed against it and another member has become the leader.
     package var isReplaced = false
-    /// On a primary, the member that has replaced it in the `successors` key that its heartbeats referred to.
+    /// On a primary, the member that has replaced it as the leader in the `successors` key, after the primary's
+    /// heartbeats had carried that key's version.
     package var successor: MemberName?
 
     private enum CodingKeys: String, CodingKey {

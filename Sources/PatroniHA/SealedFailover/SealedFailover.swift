@@ -25,7 +25,8 @@ enum SealedFailover {
         guard let cluster = situation.cluster, let leader = situation.leader, !situation.holdsLeaderLock || situation.facts.lockAcquisition != nil,
             situation.job == nil, situation.runningServer?.standby != nil
         else { return false }
-        // A restored list can name replicas that lack acknowledged commits.
+        // Do not use sealed failover after a DCS restore, because the restored takeover list can name replicas that
+        // lack acknowledged commits.
         guard situation.observation.rollback == nil else { return false }
         if situation.isSealed || situation.hasPerformed(.takeOver) { return true }
         guard situation.observation.sealing.unreachableLeader == leader else { return false }
@@ -109,7 +110,7 @@ enum SealedFailover {
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
             guard !situation.isSealed, let leader = situation.leader, let stamp = situation.takeoverList?.qualifiedVersion else { return nil }
             let seal = Seal(leader: leader, version: stamp)
-            // The next observation shows the final LSN.
+            // After sealing, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.seal(seal))
                 ? .settled(.sealed(against: leader), again: .zero)
                 : .act(.seal(seal), because: .sealed(against: leader))
@@ -185,7 +186,8 @@ enum SealedFailover {
         }.map(\.name)
     }
 
-    /// Returns the other standbys that have sealed on the same version.
+    /// Returns the other synchronous standbys that have sealed (stopped receiving WAL from the leader) on the current
+    /// version of `/sync`.
     private static func sealedStandbys(_ situation: Situation) -> [Member] {
         guard let cluster = situation.cluster, let version = cluster.sync.version else { return [] }
         return cluster.members.filter { member in
@@ -208,13 +210,15 @@ enum SealedFailover {
 extension Situation {
     var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
 
-    /// Whether this member has sealed against `leader`. If the DCS is unreachable, the seal is assumed to still apply.
+    /// Whether this member has sealed against `leader`, that is, has committed to receive no more WAL from it. If the
+    /// DCS is unreachable, the seal is assumed to still apply.
     func hasSealed(against leader: MemberName) -> Bool {
         guard let seal = observation.sealing.seal, seal.leader == leader else { return false }
         return cluster.map(seal.applies) ?? true
     }
 
-    /// Whether this member has sealed against the leader on the current version of the active takeover list.
+    /// Whether this member has stopped receiving WAL from the leader for a sealed failover, and the takeover list in
+    /// the DCS has not changed since.
     var isSealed: Bool {
         guard let seal = observation.sealing.seal else { return false }
         return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.qualifiedVersion

@@ -12,15 +12,17 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
     case noSynchronousStandby
     /// `successors` lists no standby that could take over.
     case noSuccessor
-    /// With asynchronous replication, only the fencer prevents split-brain if the primary's agent dies.
+    /// The leader has no fencer. With asynchronous replication, only the fencer prevents split-brain if the primary's
+    /// agent dies.
     case leaderWithoutFencer
     /// These members run Patroni, an older version of patroni-swift, or PostgreSQL before 13.
     case unsupportedMembers([MemberName])
-    /// These synchronous standbys do not accept the leader's heartbeats, and the others are too few.
+    /// These synchronous standbys do not accept the leader's heartbeats, and the remaining standbys are too few for a
+    /// sealed failover.
     case heartbeatsFailing([MemberName])
 
-    /// Whether the obstacle is an empty takeover list. The leader still sends heartbeats then, because a standby must
-    /// respond to them before it is listed.
+    /// Whether the only obstacle is that no standby is listed as able to take over. The leader still sends heartbeats
+    /// in that case, because a standby must respond to heartbeats before it is listed.
     package var isEmptyTakeoverList: Bool { [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self) }
 
     package var description: String {
@@ -41,21 +43,22 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension Cluster {
-    /// Returns the member that has replaced `name` in the list. `name` might be unaware of it, because a DCS without
-    /// transactions updates the leader lock later. A listed leader is a successor only if it reports `name` as
-    /// unreachable.
+    /// Returns the member that has replaced `name` as the leader in the takeover list. `name` might still hold the
+    /// leader lock, because a DCS without transactions updates the lock after the list. The new leader in the list
+    /// counts only if it reports `name` as unreachable.
     package func successor(of name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
         return members.contains { $0.name.matches(leader) && $0.sealing?.unreachableLeader == name } ? leader : nil
     }
 
-    /// Returns the obstacle for reports and forecasts. The rules must not use it, because failing heartbeats are
-    /// exactly the situation in which an unreachable leader steps down.
+    /// Returns why sealed failover is not possible, including failing heartbeats, for reports and forecasts. The rules
+    /// must not use this result, because an isolated leader has to step down precisely when its heartbeats fail.
     package func reportedSealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
         if let obstacle = sealingObstacle(settings) { return obstacle }
         guard settings.isSynchronous, let unanswered = leaderMember?.sealing?.unresponsiveMembers else { return nil }
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
-        // A takeover needs quorum + 1 seals, and the leader allows sealing only while all but `quorum` standbys respond.
+        // Compute how many standbys must respond. A takeover needs `quorum + 1` sealed standbys, and the leader allows
+        // sealed failover only while all but `quorum` standbys respond.
         let needed = max(sync.quorum + 1, sync.standbys.count - sync.quorum)
         return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFailing(failing)
     }

@@ -1,46 +1,50 @@
-// Computes how long a primary can accept writes, based on its standbys' promises.
+// Computes how long a primary can accept writes with sealed failover. The limit depends on how long its standbys have
+// promised, in their heartbeat responses, not to take over.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// With sealed failover, another member can be promoted long before the lease expires. That requires q + 1 of the
-/// standbys in a ``TakeoverList`` to seal, and they seal only on a version that a heartbeat has carried.
+/// Tracks how long this primary can accept writes before a sealed failover could promote another member. Such a
+/// failover can happen long before the lease expires. It requires `quorum + 1` of the standbys in a ``TakeoverList`` to
+/// seal (stop receiving WAL), and they seal only on a list version that a heartbeat has carried.
 ///
-/// Writes are therefore safe until a heartbeat carries the list's current version, because only the expiry of the lease
-/// allows a takeover before that. Afterwards they are safe as long as all but q of the standbys have promised not to
-/// seal.
+/// Writes are therefore safe until a heartbeat carries the list's current version. Afterwards they are safe as long as
+/// all but `quorum` of the standbys have promised, in their heartbeat responses, not to seal.
 ///
 /// When the promises run out, this member must write a new list in its own name. The DCS accepts that write from either
 /// this member or a successor, but never from both.
 ///
-/// Each promise is measured from before its request was sent. The other members measure from its arrival, which is
-/// later.
+/// This member measures each promise from just before it sent the heartbeat. The standby measures from the heartbeat's
+/// arrival, which is later.
 package struct WriteAllowance: Sendable, Hashable {
-    /// Whether standbys might have received this member's heartbeats, and can therefore seal when the heartbeats stop.
+    /// Whether standbys might have received heartbeats that carried the current takeover list. If so, they can start a
+    /// sealed failover when the heartbeats stop.
     private enum TakeoverRisk: Sendable, Hashable {
-        /// The agent has just started, and has not read the list yet.
+        /// The agent has just started, and has not read the takeover list from the DCS yet.
         case unknown
         case none
-        /// An earlier agent of this member might have sent heartbeats at an unknown time.
+        /// The previous agent process of this member might have sent heartbeats at an unknown time.
         case inherited
         case since(Moment)
     }
 
     private var takeoverRisk = TakeoverRisk.unknown
-    /// The list as last read or written.
+    /// The takeover list as last read from the DCS or written to it.
     package private(set) var list: TakeoverList
-    /// When the response to this member's last write arrived. A read that started earlier might not include the write.
+    /// When the response to this member's last write of the takeover list arrived. A DCS read that started earlier
+    /// might not include that write.
     private var lastWriteConfirmedAt = Moment(nanoseconds: 0)
-    /// When the list was found missing although this member did not remove it. Only a new leader can have removed it.
+    /// When the takeover list was found missing from the DCS although this member did not remove it. Only a new leader
+    /// can have removed it.
     private var missingSince: Moment?
-    /// The expiry of each promise, by normalized member name.
+    /// For each standby, by normalized member name, the time until which it has promised not to take over.
     private var promises: [String: Moment] = [:]
-    /// The expiry of the same promises at their full duration, which for `/sync` is the standby's
-    /// `sealed_failover_silence`.
+    /// For each standby, the time at which its promise not to take over expires if the full promised duration is
+    /// counted. For `/sync`, that duration is the standby's `sealed_failover_silence`.
     private var fullPromises: [String: Moment] = [:]
     /// Responses to heartbeats that were sent before this moment are ignored.
     private var revokedBefore: Moment?
-    /// The deadline for the first promise, or nil if no heartbeats are being sent.
+    /// The time by which the first standby must respond to a heartbeat, or nil if no heartbeats are being sent.
     private var firstResponseDeadline: Moment?
 
     package init(_ key: TakeoverList.Key) { list = key == .sync ? TakeoverList(.none) : .noSuccessors }
@@ -53,53 +57,58 @@ package struct WriteAllowance: Sendable, Hashable {
         }
     }
 
-    /// Whether another member has replaced a list that this member's heartbeats carried.
+    /// Whether another member has become the leader in the takeover list after this member's heartbeats carried that
+    /// list.
     package func isReplaced(_ me: MemberName) -> Bool {
         isEarlyTakeoverPossible && list.leader != nil && !list.isLed(by: me)
     }
 
     // MARK: List updates
 
-    /// Records a list that was read from the DCS. `requestedAt` is when the read started. `mayInherit` is true if an
-    /// earlier agent of this member might have sent heartbeats.
+    /// Records a takeover list that was read from the DCS. `requestedAt` is when the read started. `mayInherit` is true
+    /// if the previous agent process of this member might have sent heartbeats.
     package mutating func observe(
         _ list: TakeoverList, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool, mayInherit: Bool
     ) {
         guard requestedAt >= lastWriteConfirmedAt else { return }
         let isOurs = list.isLed(by: me)
         if takeoverRisk == .unknown { takeoverRisk = isOurs && mayInherit ? .inherited : .none }
-        // The version that the heartbeats carried has been replaced permanently, and this server accepts no writes.
+        // There is nothing left to protect if the takeover list names another leader and this server is not a primary.
+        // The list version that the heartbeats carried has been replaced permanently.
         if !isOurs, !isPrimary { takeoverRisk = .none }
         missingSince = list.leader == nil && isEarlyTakeoverPossible ? missingSince ?? receivedAt : nil
         self.list = list
     }
 
-    /// Records that this member wrote the list, for any reason.
+    /// Records that this member wrote the takeover list to the DCS, for any reason.
     package mutating func recordWrite(_ new: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
-        // If there was no response, the version that the heartbeats carried might still exist. Kubernetes also keeps
-        // the version if the value is unchanged.
+        // Ignore the write unless it is known to have changed the version. If the DCS did not respond, the version that
+        // the heartbeats carried might still exist. Kubernetes also keeps the version if the value is unchanged.
         guard case .written(let version) = outcome, version == nil || version != list.version else { return }
         list = new.with(version)
         (takeoverRisk, missingSince, lastWriteConfirmedAt) = (.none, nil, now)
     }
 
-    /// Records that this member held the leader lock. A successor takes the lock before it can remove the list, so
-    /// holding the lock after the list disappeared proves that there was no takeover.
+    /// Records that this member held the leader lock. If it held the lock after the takeover list disappeared, there
+    /// was no takeover, because a successor takes the lock before it can remove the list.
     package mutating func recordLockHeld(at requestedAt: Moment) {
         if let missingSince, requestedAt > missingSince { (takeoverRisk, self.missingSince) = (.none, nil) }
     }
 
     // MARK: Heartbeats
 
-    /// Starts the timeout for the first response, so that it is detected if no member ever responds.
+    /// Starts the timeout for the first heartbeat response, so that the leader also detects the case in which no member
+    /// ever responds.
     mutating func expectResponses(from now: Moment) { firstResponseDeadline = firstResponseDeadline ?? now + Heartbeat.promiseDuration }
 
-    /// Starts a round of heartbeats and returns the stamp that they carry. If it is nil, they only request promises.
+    /// Starts a round of heartbeats and returns the takeover list version that they carry. If the result is nil, the
+    /// heartbeats only collect promises and do not enable a sealed failover.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
         expectResponses(from: now)
         guard list.isLed(by: me), let stamp = list.qualifiedVersion else { return nil }
         if !isEarlyTakeoverPossible {
-            // Without promises, the allowance would expire immediately and force another write of the list.
+            // Do not send the list version until enough standbys have promised not to take over. Otherwise the write
+            // deadline would pass immediately and force another write of the list.
             guard let end = quorumExpiry, end > now else { return nil }
             takeoverRisk = .since(now)
         }
@@ -114,9 +123,9 @@ package struct WriteAllowance: Sendable, Hashable {
         }
     }
 
-    /// Records that a member rejected a heartbeat. If its promise has not expired by the local clock, that clock might
-    /// have been stopped, as in a paused virtual machine. In that case all older promises are revoked, and the result
-    /// is true.
+    /// Records that a member rejected a heartbeat. If that member's earlier promise not to take over is still valid by
+    /// the local clock, the local clock might have been stopped, as in a paused virtual machine. In that case this
+    /// method revokes all older promises and returns true.
     package mutating func recordRefusal(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
         let sameRound = sent + Heartbeat.promiseDuration
         guard let last = promises[name.normalized], last <= sameRound, let end = promiseExpiry(of: name),
@@ -128,7 +137,8 @@ package struct WriteAllowance: Sendable, Hashable {
         return true
     }
 
-    /// Discards all promises, because this member is no longer the leader and sends no heartbeats.
+    /// Discards all promises that standbys made in their heartbeat responses, because this member is no longer the
+    /// leader and sends no heartbeats.
     package mutating func stopHeartbeats() { (promises, fullPromises, firstResponseDeadline) = ([:], [:], nil) }
 
     /// The time until which at least one member, synchronous or not, is known to be in contact. It is nil if no
@@ -141,14 +151,16 @@ package struct WriteAllowance: Sendable, Hashable {
 
     private var requiredPromises: Int { list.standbys.count - list.quorum }
 
-    /// Returns the time until which a standby does not seal on this list. Clocks can drift by 2%, and the fixed margin
-    /// covers that only for the two-second promises of `/sync`.
+    /// Returns the time until which the standby has promised not to take over on this takeover list. For the
+    /// `successors` list, 2% is subtracted for clock drift, because the fixed margin covers the drift only for the
+    /// two-second promises of `/sync`.
     private func promiseExpiry(of name: MemberName) -> Moment? {
         guard let end = promises[name.normalized] else { return nil }
         return list.key == .sync ? end : end - Heartbeat.promiseDuration + list.silenceTimeout - list.silenceTimeout / 50
     }
 
-    /// When too few promises will remain, or nil if there never were enough.
+    /// The time from which too few standbys are bound by a promise not to take over, or nil if there never were enough
+    /// promises.
     private var quorumExpiry: Moment? { lastMomentWithEnoughPromises(list.standbys.compactMap(promiseExpiry)) }
 
     private func lastMomentWithEnoughPromises(_ ends: [Moment]) -> Moment? {
@@ -159,18 +171,21 @@ package struct WriteAllowance: Sendable, Hashable {
     /// Returns when writes must stop, or nil if only the lease limits them because no member can take over earlier.
     package func writeDeadline(for me: MemberName) -> Moment? {
         guard isEarlyTakeoverPossible else { return nil }
-        // This member has or might have been replaced, so the promises no longer apply.
+        // Stop writes at once if this member has been or might have been replaced, because the standbys' promises then
+        // no longer apply.
         guard list.isLed(by: me), case .since(let began) = takeoverRisk else { return Moment(nanoseconds: 0) }
         if requiredPromises <= 0 { return nil }
         if let revokedBefore, revokedBefore >= began { return quorumExpiry ?? began }
-        // No standby can have sealed so soon after the first heartbeat.
+        // Allow at least one promise duration from the first heartbeat, because no standby can take over sooner than
+        // that.
         return max(began + Heartbeat.promiseDuration, quorumExpiry ?? began)
     }
 
-    /// Returns when a takeover becomes possible, based on the full duration of the promises. A host that resumes from a
-    /// freeze before this moment need not be fenced. Writes are still suspended at ``writeDeadline(for:)``, because
-    /// `/sync` does not store the timeout, and a standby whose agent restarts with a lower setting forgets the rest of
-    /// its promise.
+    /// Returns when a takeover becomes possible, based on the full duration of the standbys' promises. A host that
+    /// resumes from a freeze before this time does not have to be fenced.
+    ///
+    /// Writes are still suspended at the earlier ``writeDeadline(for:)``. The reason is that `/sync` does not store the
+    /// timeout, so a standby whose agent restarts with a lower setting forgets the rest of its promise.
     package func earliestTakeover(from me: MemberName) -> Moment? {
         let limit = writeDeadline(for: me)
         guard let limit, list.isLed(by: me), case .since = takeoverRisk else { return limit }
@@ -179,7 +194,8 @@ package struct WriteAllowance: Sendable, Hashable {
 
     package enum Step: Sendable, Hashable {
         case allowWrites
-        /// Too few standbys have promised, so the list must be rewritten.
+        /// Too few standbys have promised not to take over, so the leader must write a new version of the takeover
+        /// list.
         case rewriteList
         /// Another member could be promoted from now on, so writes must be suspended.
         case suspend
@@ -197,11 +213,12 @@ package struct WriteAllowance: Sendable, Hashable {
         return [end - listWriteReserve, end - Heartbeat.suspensionMargin].first { $0 > now }
     }
 
-    /// The time reserved for the DCS to respond.
+    /// The time before the write deadline that is reserved for rewriting the takeover list in the DCS.
     private var listWriteReserve: Duration { list.silenceTimeout / 2 }
 
-    /// Returns the candidates whose promises last long enough to be listed. An unlisted member needs a more recent
-    /// promise than a listed one, so that a slow member does not flap with every heartbeat.
+    /// Returns the candidates whose promise not to take over lasts long enough for them to be in the takeover list. An
+    /// unlisted member needs a more recent promise than a listed member, so that a slow member does not enter and leave
+    /// the list with every heartbeat.
     package func eligibleStandbys(among candidates: [MemberName], at now: Moment) -> [MemberName] {
         candidates.filter { name in
             promiseExpiry(of: name).map { now < $0 - (list.hasStandby(name) ? listWriteReserve : listWriteReserve * 1.5) } ?? false

@@ -1,10 +1,12 @@
-// Combines the write allowances of both takeover lists. A primary accepts writes only while both allow it.
+// Combines the write deadlines for the two DCS keys on which a sealed failover can be based, `/sync` and `successors`.
+// A primary accepts writes only until the earlier deadline.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The settings determine which list the heartbeats carry. A standby might still use older settings, so any list that
-/// was carried limits writes until the DCS has stored a newer version of it.
+/// The write deadlines for both takeover lists, `/sync` and `successors`. The settings determine which list the
+/// heartbeats carry, but a standby might still use older settings. So any list that a heartbeat has carried limits
+/// writes until the DCS has stored a newer version of that list.
 package struct WriteAllowances: Sendable, Hashable {
     package private(set) var sync = WriteAllowance(.sync)
     package private(set) var successors = WriteAllowance(.successors)
@@ -16,7 +18,7 @@ package struct WriteAllowances: Sendable, Hashable {
 
     // MARK: List updates
 
-    /// Records both lists from a DCS read. `requestedAt` is when the read started.
+    /// Records the `/sync` and `successors` keys from a DCS read. `requestedAt` is when the read started.
     package mutating func observe(
         _ cluster: Cluster, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
         _ settings: ClusterSettings
@@ -53,7 +55,8 @@ package struct WriteAllowances: Sendable, Hashable {
         if successors.list.leader != nil { successors.recordPromise(by: name, for: span, sent: sent) }
     }
 
-    /// Returns true if the refusal contradicts a promise that has not expired.
+    /// Records that a member rejected a heartbeat. Returns true if that member's promise not to take over has not
+    /// expired yet by the local clock.
     package mutating func recordRefusal(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
         let revoked = [sync.recordRefusal(by: name, sent: sent, at: now), successors.recordRefusal(by: name, sent: sent, at: now)]
         return revoked.contains(true)

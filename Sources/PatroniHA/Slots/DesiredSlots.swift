@@ -36,7 +36,8 @@ package struct LogicalSlot: Sendable, Hashable {
 package struct DesiredSlots: Sendable, Hashable {
     package var physical: [String: DesiredSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
-    /// This member, or one that streams from it, has logical slots to protect from vacuum (HA-276).
+    /// Whether `hot_standby_feedback` must be on, because this member or a replica that streams from it has logical
+    /// slots to protect from vacuum (HA-276).
     package var needsHotStandbyFeedback = false
     /// Configuration errors, for the agent's log.
     package var warnings: [String] = []
@@ -69,8 +70,8 @@ package struct DesiredSlots: Sendable, Hashable {
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
             var position = context.cluster.status.slots?[slot]
-            // A cascading member's slot on the leader does not advance, so the member's own LSN is more recent
-            // (HA-417).
+            // For a cascading replica, prefer the LSN in its member key if that is higher, because its slot on the
+            // leader does not advance (HA-417).
             if member.tags.upstream != nil, let own = member.position { position = max(own, position ?? .zero) }
             physical[slot] = DesiredSlot(position: position, isExpectedActive: isOurs)
         }
@@ -138,8 +139,8 @@ private struct SlotContext {
         return isLeader && cluster.member(upstream) == nil
     }
 
-    /// Whether logical slots are possible. They are not in a standby cluster, or on a replica that gets its WAL only
-    /// from an archive (HA-226, HA-277, HA-409).
+    /// Whether this member can have logical slots. It cannot in a standby cluster, or if it is a replica that gets its
+    /// WAL only from an archive (HA-226, HA-277, HA-409).
     var canHaveLogicalSlots: Bool {
         if settings.isStandbyCluster { return false }
         var next = (tags: tags, name: me)

@@ -4,13 +4,15 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The leader's record of recently used slots. Their members might return and resume from the same position.
+/// The leader's record of when each member's replication slot was last in use. The slot of an absent member is kept for
+/// a while, because the member might return and resume from the same position.
 package struct RetainedSlots: Sendable, Hashable {
     private var lastUsed: [String: Moment] = [:]
 
     package init() {}
 
-    /// Restarts all timers, because a new leader cannot determine how long a member has been absent (DCS-206).
+    /// Takes over the retained slots of the previous leader and restarts their timers, because a new leader cannot
+    /// determine how long a member has been absent (DCS-206).
     package init(inherited names: [String], at now: Moment) {
         for name in names { lastUsed[name] = now }
     }

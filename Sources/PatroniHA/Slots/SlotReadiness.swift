@@ -16,12 +16,13 @@ package struct TransactionID: Sendable, Hashable {
     package func isNewer(than other: Self) -> Bool { Int32(bitPattern: rawValue &- other.rawValue) > 0 }
 }
 
-/// A copied logical slot needs old catalog rows. The primary protects them from vacuum only once this member's physical
-/// slot there has a horizon. Rows that were removed between the copy and that time are also removed on this replica by
-/// replay.
+/// Tracks which logical slots that a replica has copied are safe to use. A copied slot needs old catalog rows. The
+/// primary protects those rows from vacuum only once this member's physical slot on the primary has a `catalog_xmin`.
+/// Rows that vacuum removed between the copy and that time are also removed on this replica by replay.
 package struct SlotReadiness: Sendable, Hashable {
     private var safeSlots: Set<String> = []
-    /// The horizon of each logical slot on the primary at the time when this member's physical slot first had one.
+    /// The `catalog_xmin` of each logical slot on the primary, at the time when this member's physical slot first had a
+    /// `catalog_xmin`.
     private var initialCatalogXmins: [String: TransactionID] = [:]
 
     package init() {}
@@ -37,8 +38,9 @@ package struct SlotReadiness: Sendable, Hashable {
     /// Returns the slots in `localSlots` that are not yet known to be safe.
     package func unverified(_ localSlots: some Sequence<String>) -> [String] { localSlots.filter { !safeSlots.contains($0) }.sorted() }
 
-    /// Returns the slots that have just become safe. `ownHorizon` is the horizon of this member's physical slot on the
-    /// primary. `primary` and `local` are the horizons of the logical slots on each server.
+    /// Returns the logical slots that have just become safe to use. `ownHorizon` is the `catalog_xmin` of this member's
+    /// physical slot on the primary. `primary` and `local` hold the `catalog_xmin` of each logical slot on the primary
+    /// and on this server.
     package mutating func verify(
         ownHorizon: TransactionID?, primary: [String: TransactionID], local: [String: TransactionID]
     ) -> [String] {
@@ -57,8 +59,8 @@ package struct SlotReadiness: Sendable, Hashable {
 }
 
 extension Cluster {
-    /// Returns the member whose slot on the leader carries this member's feedback: the member itself, or the top of its
-    /// cascade.
+    /// Returns the member whose slot on the leader carries this member's hot standby feedback. That is the member
+    /// itself or, with cascading replication, the upstream replica that streams directly from the leader.
     package func cascadeRoot(from name: MemberName, tags: Tags) -> MemberName {
         var next = (name: name, tags: tags)
         var seen: Set<MemberName> = []

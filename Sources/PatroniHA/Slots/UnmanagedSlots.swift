@@ -3,16 +3,18 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Patroni detects a user-created slot only when it reloads its slot list, which happens after a start of PostgreSQL or
-/// the agent and at the end of maintenance mode (HA-289). Consumers rely on that, so such a slot is dropped only after
-/// one of those events, and only if it then stays unused. A warning is logged in an earlier round before every drop.
+/// Decides when to drop a replication slot that a user created. Such a slot is dropped only if it stays unused after a
+/// start of PostgreSQL, a start of the agent, or the end of maintenance mode. Patroni detects such a slot only at those
+/// times (HA-289), and consumers rely on that. A warning is logged in an earlier round of slot management before every
+/// drop.
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {
         package var postmaster: Int32
         /// The version in the format of `server_version_num`.
         package var version: Int
-        /// Another member is the leader, so consumers of the primary's slots do not return to this server.
+        /// Whether another member is the leader. If so, the consumers of slots from this server's time as primary do
+        /// not reconnect to it.
         package var isFollower: Bool
 
         package init(postmaster: Int32, version: Int, isFollower: Bool) {
@@ -30,8 +32,8 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     private enum State: Sendable, Hashable {
         case kept
-        /// The slot has been unused since one of the events. A change of `position` also counts as use, because polling
-        /// consumers are rarely seen as active.
+        /// The slot has been unused since PostgreSQL or the agent started, or since maintenance mode ended. A change of
+        /// `position` also counts as use, because polling consumers are rarely seen as active.
         case idle(since: Moment, position: LSN?)
         /// The agent managed the slot until its member or its setting was removed.
         case retired
@@ -39,16 +41,18 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     private var states: [String: State] = [:]
     private var managed: Set<String> = []
-    /// The postmaster's PID in the last round. It is nil before the first round and after maintenance mode.
+    /// The postmaster's PID in the previous round of slot management. It is nil before the first round and after
+    /// maintenance mode.
     private var postmaster: Int32?
 
     package init() {}
 
     package mutating func enterMaintenanceMode() { postmaster = nil }
 
-    /// - Parameters:
-    ///   - slots: The existing slots that `ignore_slots` does not match.
-    ///   - grace: How long a consumer has to reconnect after an event.
+    /// Returns the slots that can be dropped now, and the warnings to log.
+    ///
+    /// `slots` are the existing slots that `ignore_slots` does not match. `grace` is how long a consumer has to
+    /// reconnect after a restart or after maintenance mode.
     package mutating func review(
         _ slots: [ExistingSlot], desired: DesiredSlots, on server: Server, grace: Duration, at now: Moment
     ) -> Review {

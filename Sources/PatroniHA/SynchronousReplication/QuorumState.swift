@@ -14,10 +14,11 @@ package struct QuorumState: Sendable, Hashable {
     /// The standbys listed in `/sync`.
     package var voters: Set<String>
     package var quorum: Int
-    /// How many of `names` every commit waits for.
+    /// The number of standbys in `names` that every commit waits for.
     package var count: Int
+    /// The standbys listed in `synchronous_standby_names`.
     package var names: Set<String>
-    /// The subset of `names` that has all WAL from before `names` and `count` took effect.
+    /// The standbys in `names` that have all WAL from before the current `synchronous_standby_names` took effect.
     package var confirmed: Set<String>
     /// The standbys that should be synchronous.
     package var desiredStandbys: Set<String>
@@ -40,7 +41,7 @@ package struct QuorumState: Sendable, Hashable {
     package enum Transition: Sendable, Hashable {
         /// Write `/sync`.
         case publish(voters: Set<String>, quorum: Int)
-        /// `/sync` claims more than PostgreSQL guarantees, so it is reduced to what is certain (HA-200).
+        /// Reduce `/sync` to what is certain, because it currently claims more than PostgreSQL guarantees (HA-200).
         case reset(voters: Set<String>, quorum: Int)
         /// Make commits wait for `count` of these standbys.
         case wait(count: Int, of: Set<String>)
@@ -70,14 +71,15 @@ package struct QuorumState: Sendable, Hashable {
         guard hasDesiredNames else { return changeNames() }
         if voters == desiredStandbys, quorum == desiredStandbys.count - goalCount { return .done }
         let least = desiredStandbys.count - guaranteedCopies
-        // With fewer confirmations, more votes are required. That is better than a state in which no member can be
-        // promoted.
+        // Publish an intermediate state if only some standbys have caught up. It requires more votes in an election,
+        // but that is better than a state in which no member can be promoted.
         let helps = guaranteedCopies > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
         return guaranteedCopies == goalCount || helps ? .publish(canonical(desiredStandbys, least)) : .checkAgain
     }
 
-    /// Changes PostgreSQL first if the current `/sync` allows it. Otherwise all old and new standbys first become
-    /// voters, with a quorum that covers the current names, the new names and the commits acknowledged earlier.
+    /// Returns the next step towards a different `synchronous_standby_names`. The setting is changed right away if that
+    /// is safe with the current `/sync`. Otherwise all old and new standbys first become voters in `/sync`, with a
+    /// quorum that covers the current setting, the new setting and the commits acknowledged earlier.
     private func changeNames() -> Transition {
         if Self.isSafe(voters: voters, quorum: quorum, count: goalCount, names: desiredStandbys) {
             return .wait(count: goalCount, of: desiredStandbys)
@@ -89,7 +91,8 @@ package struct QuorumState: Sendable, Hashable {
         return .publish(canonical(everybody, needed))
     }
 
-    /// Represents an unreachable quorum as an empty voter set, which means that only the current leader is eligible.
+    /// Returns the voters and quorum to write to `/sync`. If the quorum needs more votes than there are voters, the
+    /// result is an empty voter set, which means that only the current leader is eligible.
     private func canonical(_ voters: Set<String>, _ quorum: Int) -> (voters: Set<String>, quorum: Int) {
         quorum >= voters.count ? ([], 0) : (voters, quorum)
     }

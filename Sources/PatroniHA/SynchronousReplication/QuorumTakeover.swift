@@ -2,20 +2,23 @@
 
 import PatroniClusterModel
 
-/// The winner of a leader race has every acknowledged commit. The same must hold for the winner of the next race,
-/// starting with this primary's first commit, and also if this primary fails earlier (HA-190, HA-201).
+/// The `/sync` value and the synchronous standbys that a new primary sets for quorum commit. They ensure that the
+/// winner of the next leader race also has every acknowledged commit. This must hold from this primary's first commit,
+/// and also if this primary fails before that commit (HA-190, HA-201).
 package struct QuorumTakeover: Sendable, Hashable {
     /// The value to write to `/sync` before the promotion. The write must be conditional on the old version, because
     /// the old leader might have changed it since the election.
     package var sync: SyncState
-    /// Commits wait for this many of ``names``.
+    /// The number of standbys in ``names`` that each commit waits for.
     package var count: Int
     package var names: [MemberName]
 
-    /// Keeps the old quorum, which is enough because the voters lose at most one copy of each commit, the winner's. The
-    /// old leader is neither a voter nor waited for. It might never return, and its unacknowledged WAL might be on a
-    /// timeline with the same ID, which would make it look further ahead than it is. It becomes a voter again once it
-    /// streams from the new primary.
+    /// Derives the state after the promotion from the old `/sync`. The old quorum is kept, which is enough because the
+    /// voters lose at most one copy of each commit, the copy on the promoted member.
+    ///
+    /// The old leader is not a voter, and commits do not wait for it. It might never return, and its unacknowledged WAL
+    /// might be on a timeline with the same ID, which would make it look further ahead than it is. It becomes a voter
+    /// again once it streams from the new primary.
     package init(_ old: SyncState, me: MemberName) {
         let voters = old.standbys.filter { !$0.matches(me) }
         let isElectable = old.quorum < voters.count
@@ -28,9 +31,9 @@ package struct QuorumTakeover: Sendable, Hashable {
 }
 
 extension SyncState {
-    /// Returns the state that a new primary can safely publish. `isReady` means that its very first commit is
-    /// synchronous. Otherwise the quorum is raised above the available votes, so that no other member can be elected
-    /// yet.
+    /// Returns the `/sync` value that a new primary can safely publish. `isReady` is true if the primary's very first
+    /// commit is synchronous. If it is false, the quorum is raised above the available votes, so that no other member
+    /// can be elected yet.
     package func publishable(isReady: Bool) -> SyncState {
         var state = self
         if !isReady { state.quorum = max(quorum, standbys.count) }

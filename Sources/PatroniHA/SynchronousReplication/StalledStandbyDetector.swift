@@ -3,11 +3,12 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// If packets are lost only from a standby to the primary, its state remains `streaming`, and every commit that waits
-/// for it hangs until TCP or `wal_sender_timeout` times out. A standby that has unconfirmed WAL and makes no progress
-/// for half of ``ClusterSettings/ttl`` is therefore not synchronous until it has caught up. The check runs every
-/// second, so the standby is removed within `ttl`, and a lost standby never blocks writes for longer than a lost
-/// primary would.
+/// Detects a standby that has unconfirmed WAL and makes no progress for half of ``ClusterSettings/ttl``. Such a standby
+/// is not synchronous until it has caught up.
+///
+/// If packets are lost only from a standby to the primary, the standby's state remains `streaming`, and every commit
+/// that waits for it hangs until TCP or `wal_sender_timeout` times out. The check runs every second, so the standby is
+/// removed within `ttl`, and a lost standby never blocks writes for longer than a lost primary would.
 package struct StalledStandbyDetector: Sendable, Hashable {
     private struct Entry: Sendable, Hashable {
         /// The normalized member name.

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// One value of the setting (HA-187).
+/// A parsed value of `synchronous_standby_names` (HA-187).
 package struct SynchronousNames: Sendable, Hashable, Codable {
     package enum Method: Sendable, Hashable, Codable {
         /// Priority-based selection: the first connected standbys in the list.
@@ -35,16 +35,16 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     /// Commits wait for any one standby (HA-188).
     package static let anyStandby = anyStandby(.first)
     static func anyStandby(_ method: Method) -> SynchronousNames { SynchronousNames(method, 1, [], hasWildcard: true) }
-    /// Commits wait for every one of these.
+    /// Returns a value that makes commits wait for all of these standbys.
     package static func all(_ names: [MemberName]) -> SynchronousNames {
         SynchronousNames(.first, names.count, names.sorted())
     }
 
-    /// Commits wait for `count` of these, whichever are fastest.
+    /// Returns a value that makes commits wait for any `count` of these standbys, whichever are fastest.
     package static func any(_ count: Int, of names: [MemberName]) -> SynchronousNames {
         SynchronousNames(.any, count, names.sorted())
     }
-    /// Commits wait for `count` of these, the first of the list that are connected.
+    /// Returns a value that makes commits wait for the first `count` of these standbys that are connected.
     package static func first(_ count: Int, of names: [MemberName]) -> SynchronousNames {
         SynchronousNames(.first, count, names.sorted())
     }
@@ -54,8 +54,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         !hasWildcard && count >= names.count && names.contains { $0.matches(name) }
     }
 
-    /// Whether both values have the same effect. The order and case of the names are irrelevant if commits wait for all
-    /// of them.
+    /// Whether both values have the same effect. The order and case of the standby names are ignored.
     package func isEquivalent(to other: SynchronousNames) -> Bool {
         count == other.count && method == other.method && hasWildcard == other.hasWildcard
             && (names == other.names || Set(names.map(\.normalized)) == Set(other.names.map(\.normalized)))
@@ -66,7 +65,9 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     /// confirmations count like the member's.
     func including(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, 1) }
 
-    /// Returns the guarantee that holds for the members alone if the impostors can also confirm commits.
+    /// Returns this value with only the confirmations that are guaranteed to come from real members. One confirmation
+    /// is subtracted for each impostor, which is another client that streams under a member's name and can also confirm
+    /// commits.
     func excluding(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, -1) }
 
     private func adjustingCount(_ impostors: [MemberName], _ weight: Int) -> SynchronousNames {

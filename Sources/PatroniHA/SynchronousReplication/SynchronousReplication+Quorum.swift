@@ -17,11 +17,13 @@ extension SynchronousReplication {
             names: inForce.hasWildcard ? [] : Set(inForce.names.map(\.normalized)), confirmed: caughtUpStandbys,
             desiredStandbys: Set(goal.members.map(\.normalized)), desiredCount: goal.count)
         if !state.isSafe {
-            // The last value that was set might not have been loaded yet, and might guarantee even less.
+            // Clear the standbys in `/sync` if the last `synchronous_standby_names` that was set is not in effect yet.
+            // That value might guarantee even less than the current value.
             guard let requestedNames, requestedNames.isEquivalent(to: inForce) else { return publish([], view, .mismatch) }
             return step(for: state.next(), view, goal, names)
         }
-        // Resolve any pending write or setting first, because the next step depends on the state that is in effect.
+        // First resolve any pending write to `/sync` or pending change of `synchronous_standby_names`, because the next
+        // step depends on the state that is in effect.
         if hasPendingWrite { return .publish(view.sync.unversioned, because: .invalidatingPendingWrite) }
         if let requestedNames, !requestedNames.isEquivalent(to: inForce) { return .setNames(requestedNames) }
         let desired = goal.names(state.desiredStandbys.compactMap { names[$0] }, state.goalCount)
@@ -45,8 +47,9 @@ extension SynchronousReplication {
         }
     }
 
-    /// Records which standbys have all WAL from before the current names took effect (HA-183). A standby that was
-    /// confirmed under other names must catch up again, because commits might have been acknowledged without it.
+    /// Records which standbys have all WAL from before the current `synchronous_standby_names` took effect (HA-183).
+    /// After each change of the setting, every standby must catch up again, because commits might have been
+    /// acknowledged without it.
     private mutating func updateConfirmedVoters(_ view: StepInput) -> SynchronousNames {
         let inForce = namesCache.parse(view.status.standbyNames).excluding(impostors: impostors)
         if observedNames != inForce {

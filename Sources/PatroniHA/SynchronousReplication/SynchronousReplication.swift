@@ -8,7 +8,7 @@ import PatroniSupport
 /// for fewer standbys, and grows only by standbys that PostgreSQL already waits for and that have caught up (HA-185).
 /// This describes priority mode. ``QuorumState`` defines the steps for quorum commit.
 package struct SynchronousReplication: Sendable, Hashable {
-    /// The input for one step.
+    /// The state of the DCS and the primary from which the next synchronous replication step is computed.
     package struct StepInput: Sendable, Hashable {
         package var me: MemberName
         package var settings: ClusterSettings
@@ -43,26 +43,27 @@ package struct SynchronousReplication: Sendable, Hashable {
         case useConfigured
         /// No change is needed.
         case steady
-        /// Standbys have yet to catch up.
+        /// No change is possible until the standbys have caught up.
         case wait
     }
 
     package enum SyncWriteReason: Sendable, Hashable {
-        /// The key was empty (HA-177).
+        /// Synchronous mode was enabled, and `/sync` is still empty (HA-177).
         case enabled
-        /// The mode was switched off (HA-176).
+        /// Synchronous mode was switched off (HA-176).
         case disabled
-        /// The key names another leader (HA-186).
+        /// `/sync` names another member as the leader (HA-186).
         case otherLeader(MemberName)
-        /// The key lists a standby that PostgreSQL does not wait for, or was written in another mode (HA-186, HA-192).
+        /// `/sync` lists a standby that PostgreSQL does not wait for, or was written in another synchronous mode
+        /// (HA-186, HA-192).
         case mismatch
-        /// A standby is about to leave the set.
+        /// A standby is about to stop being synchronous.
         case shrinking
-        /// An earlier write with an unknown outcome might still be applied. This write changes the version, so that it
-        /// fails.
+        /// An earlier write to `/sync` has an unknown outcome and might still be applied. This write changes the key's
+        /// version, so that the earlier write fails.
         case invalidatingPendingWrite
         case confirmed
-        /// A step of quorum commit.
+        /// The quorum commit state machine requires this write to `/sync`.
         case quorum
     }
 
@@ -70,29 +71,33 @@ package struct SynchronousReplication: Sendable, Hashable {
     var observedNames: SynchronousNames?
     /// Caches the parsed value of the server's setting.
     var namesCache = SynchronousNamesCache()
-    /// The value that this agent last set. Until it has set one, a value from an earlier agent might still take effect.
+    /// The value of `synchronous_standby_names` that this agent last set. While it is nil, a value set by the previous
+    /// agent process might still take effect.
     private var lastSetNames: SynchronousNames?
-    /// The last value that was set, without the extra confirmations for impostors.
+    /// The last value of `synchronous_standby_names` that was set, without the extra confirmations for other clients
+    /// that stream under a member's name.
     var requestedNames: SynchronousNames? { lastSetNames?.excluding(impostors: impostors) }
     /// The member names that other replication clients are also using on this server.
     package private(set) var impostors: [MemberName] = []
     /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
     var catchUpTarget = LSN.zero
-    /// The standbys that have reached `catchUpTarget`. Each one stays in the set while commits wait for it (HA-184).
+    /// The standbys that have reached `catchUpTarget`. A standby stays in this set for as long as commits wait for it
+    /// (HA-184).
     var caughtUpStandbys: Set<String> = []
-    /// Whether a write with an unknown outcome might still be applied. It is initially true, because an earlier agent
-    /// might have left one.
+    /// Whether a write to `/sync` with an unknown outcome might still be applied. The value is initially true, because
+    /// the previous agent process might have sent such a write.
     private(set) var hasPendingWrite = true
     /// Whether the tracked state belongs to quorum commit. The state is reset when the mode changes.
     private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
     package private(set) var stallDetector = StalledStandbyDetector()
-    /// The version of this agent's last write. Older versions are ignored. After a DCS restore, the agent replaces this
-    /// whole value.
+    /// The version of this agent's last write to `/sync`. DCS reads with an older version are ignored. After a DCS
+    /// restore, the agent resets the whole `SynchronousReplication` state.
     package private(set) var lastWrittenVersion: KeyVersion?
     /// Whether this agent has attempted to write `/sync`.
     package private(set) var hasAttemptedWrite = false
-    /// On a replica, whether the setting is prepared so that the very first commit after a promotion is synchronous.
+    /// On a replica, whether `synchronous_standby_names` is already set, so that the very first commit after a
+    /// promotion is synchronous.
     package var isPreparedForPromotion = false
 
     package init() {}
@@ -108,14 +113,15 @@ package struct SynchronousReplication: Sendable, Hashable {
         return step
     }
 
-    /// Returns the next step for a view that has no impostors.
+    /// Returns the next step. `view` must not contain other clients that stream under a member's name.
     private mutating func next(_ view: StepInput) -> Step {
         if let last = lastWrittenVersion?.number, let read = view.sync.version?.number, read < last { return .wait }
         guard view.settings.managesSynchronousStandbys else {
             return view.sync.isEmpty && !(hasPendingWrite && hasAttemptedWrite)
                 ? .useConfigured : .publish(.none, because: .disabled)
         }
-        // Another member has taken over `/sync` from this one, so overwriting it would lose commits.
+        // Do not write `/sync` if another member has replaced this member there in a sealed failover. Overwriting the
+        // key would lose commits.
         if let leader = view.sync.leader, !leader.matches(view.me),
             view.members.contains(where: { $0.name.matches(leader) && $0.sealing?.unreachableLeader == view.me })
         {
@@ -157,13 +163,14 @@ package struct SynchronousReplication: Sendable, Hashable {
         return ready.count == picked.count ? .steady : .wait
     }
 
-    /// Records that the setting took effect. Earlier commits might not be on any standby, so an unlisted standby must
-    /// first catch up to this point.
+    /// Records that a new `synchronous_standby_names` took effect. Earlier commits might not be on any standby, so a
+    /// standby that `/sync` does not list must first catch up to this point.
     package mutating func recordNamesApplied(_ names: SynchronousNames) {
         (observedNames, lastSetNames, caughtUpStandbys) = (nil, names, [])
     }
 
-    /// Records that the setting might be visible although it is unknown whether commits wait.
+    /// Records that PostgreSQL might already show the new `synchronous_standby_names`, although it is unknown whether
+    /// commits wait for those standbys yet.
     package mutating func recordNamesUnconfirmed() { (lastSetNames, isPreparedForPromotion) = (nil, false) }
 
     /// Records the outcome of a write to `/sync`.

@@ -78,7 +78,8 @@ extension SynchronousReplication {
     /// returns all eligible ones, because each additional voter can replace another.
     package static func selectStandbys(_ view: StepInput, stalled: Set<String> = []) -> [MemberName] {
         let candidates = candidates(view)
-        // A single candidate can only be compared with the primary itself (HA-180).
+        // Measure the lag against the most advanced candidate or, if there is only one candidate, against the primary
+        // (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
         let front = most ?? view.status.position
         let able = candidates.filter { candidate in
@@ -91,7 +92,8 @@ extension SynchronousReplication {
         let (leading, others) = (chosen.filter(\.isEligibleForPromotion).map(\.name), chosen.filter { !$0.isEligibleForPromotion }.map(\.name))
         let desired = view.settings.synchronousNodeCount
         guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
-        // Standbys that cannot be promoted come last, because they might be ahead of all that can (HA-211).
+        // Standbys that cannot be promoted are used only to fill the required count, because they might be ahead of all
+        // standbys that can be promoted (HA-211).
         let voters = leading + reconnectingStandbys(view, except: leading + others)
         return voters + others.prefix(max(0, desired - voters.count))
     }
@@ -119,7 +121,8 @@ extension SynchronousReplication {
                     name: member.name, priority: member.tags.syncPriority, isEligibleForPromotion: member.isEligibleForPromotion,
                     syncState: $0.syncState, position: $0.position(view.status.commitLevel) ?? .zero)
             }
-            // A dead connection can remain listed for a while together with the standby's new one.
+            // Use only the member's best replication connection, because a dead connection can remain listed for a
+            // while together with the new connection.
             if let best = own.min(by: isBetter) { candidates.append(best) }
         }
         return candidates.sorted(by: isBetter)

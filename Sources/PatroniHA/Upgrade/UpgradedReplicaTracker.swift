@@ -11,7 +11,8 @@ package struct UpgradedReplicaTracker: Sendable {
 
     /// The replicas that stream the new cluster and have caught up.
     package mutating func replicas(in cluster: Cluster) -> [Member] {
-        // A member key from before the upgrade has an old timeline.
+        // Require a leader whose timeline is newer than the timeline before the upgrade, to exclude a member key that
+        // was written before the upgrade.
         guard let plan = cluster.upgrade, plan.isCommitted, let leader = cluster.leaderMember, leader.isRunning,
             leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,
             let position = leader.position

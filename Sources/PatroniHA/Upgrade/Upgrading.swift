@@ -44,7 +44,7 @@ enum Upgrading {
 
     private static func task(_ situation: Situation) -> MajorUpgrade.Task {
         guard let cluster = situation.cluster, let upgrade = cluster.upgrade else { return .nothing }
-        // A plan from before the cluster was re-created does not apply.
+        // Ignore an upgrade plan from before the cluster was re-created.
         if upgrade.isCommitted, cluster.systemIdentifier != upgrade.newIdentifier { return .nothing }
         let isLeader = situation.isPrimary && situation.holdsLeaderLock && situation.facts.lockRenewal == .held && situation.server.refusal == nil
         return upgrade.task(own: situation.systemIdentifier, isLeader: isLeader)

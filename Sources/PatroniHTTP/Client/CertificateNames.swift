@@ -3,8 +3,8 @@
 import NIOCore
 import NIOSSL
 
-/// The identities in a certificate. NIOSSL's own check is not used, because it accepts any certificate that contains
-/// the peer's IP address and rejects host names with underscores.
+/// The DNS names and IP addresses for which a certificate was issued. This type replaces NIOSSL's host name check,
+/// which accepts any certificate that contains the peer's IP address and rejects host names with underscores.
 package struct CertificateNames: Sendable {
     /// Part of the error message if a certificate does not match.
     package static let mismatchErrorCode = "failedToValidateHostname"
@@ -18,7 +18,8 @@ package struct CertificateNames: Sendable {
             if name.nameType == .dnsName { dnsNames.append(String(decoding: name.contents, as: UTF8.self)) }
             if name.nameType == .ipAddress { addresses.append(Array(name.contents)) }
         }
-        // The common name applies only if there are no alternative names. It is then the description's last field.
+        // Use the common name only if the certificate has no subject alternative names. In that case the common name is
+        // the last field of the certificate's description.
         let text = certificate.description
         if alternatives.isEmpty, let field = text.firstRange(of: ";common_name=") {
             dnsNames = [String(text[field.upperBound...].dropLast())]
@@ -32,7 +33,8 @@ package struct CertificateNames: Sendable {
         return dnsNames.contains { Self.matches(pattern: Self.labels($0), labels) }
     }
 
-    /// A wildcard is valid only in the leftmost label, matches within that label, and never applies to IDNA labels.
+    /// Returns whether a host name matches a certificate's name pattern, both given as DNS labels. A wildcard is valid
+    /// only in the leftmost label, matches only within that label, and never matches an IDNA label.
     private static func matches(pattern: [[UInt8]], _ labels: [[UInt8]]) -> Bool {
         guard let desired = pattern.first, let label = labels.first, !label.isEmpty,
             pattern.dropFirst() == labels.dropFirst()

@@ -26,8 +26,8 @@ struct Exchange: Sendable {
     let release: @Sendable (any Channel) -> Void
 }
 
-/// An error on a new connection before its first request was written. The TLS handshake starts immediately, and its
-/// failure would otherwise appear as a closed connection.
+/// Stores an error that occurs on a new connection before its first request is written, such as a failed TLS handshake.
+/// Without it, the request would report only that the connection was closed.
 final class EarlyFailure: Sendable {
     let error = Mutex<(any Error)?>(nil)
 }

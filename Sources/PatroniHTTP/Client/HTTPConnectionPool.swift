@@ -1,4 +1,4 @@
-// The connection pool for one version of the client certificates.
+// The HTTP connection pool. Each pool uses one set of client certificates, so renewed certificates require a new pool.
 
 import NIOCore
 import NIOHTTP1
@@ -11,11 +11,14 @@ import SystemPackage
 
 /// Connection settings that do not change when certificates are renewed.
 struct ConnectionOptions: Sendable {
-    /// Host names that are not resolved, each with the address to connect to.
+    /// Maps host names to fixed addresses. For these host names the client connects to the given address without a DNS
+    /// lookup.
     var addressOverrides: [String: String]
-    /// Whether a certificate for an address in `addresses` is accepted in addition to one for the host name.
+    /// Whether a server certificate issued for the fixed address in `addressOverrides` is accepted, in addition to a
+    /// certificate issued for the host name.
     var acceptsAddressCertificates: Bool
-    /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
+    /// The maximum time that a connection can be idle and still be reused. HTTP servers close idle connections after a
+    /// minute or more.
     var idleLimit: Duration
     var hostCache: HostCache
 }
@@ -44,11 +47,12 @@ final class HTTPConnectionPool: Sendable {
     init(_ tls: ClientTLSSettings, _ options: ConnectionOptions) throws(HTTPFailure) {
         self.tls = tls
         self.options = options
-        // Taken before the files are read, so that a write in between is noticed at the next check.
+        // Record the file metadata before reading the files, so that a change in between is detected at the next check.
         certificateFileStamps = FileStamp.all(tls.files)
         settings = try TLSConfiguration(tls)
         if tls.identity != nil {
-            // A certificate and key that do not match are in the middle of being replaced.
+            // Create the TLS context now to check that the certificate and key match. They can differ while the files
+            // are being replaced.
             do { _ = try makeContext() } catch {
                 throw .tls(
                     "client certificate \(tls.identity?.certificateFile ?? "") and its key can't be used: \(error)")
@@ -98,7 +102,8 @@ final class HTTPConnectionPool: Sendable {
         do {
             if let idle = takeIdle(origin) {
                 do { return try await run(on: idle, by: deadline) } catch {
-                    // The server or a firewall can close an idle connection just as it is reused.
+                    // If a reused connection was broken, retry an idempotent request on a new connection. The server or
+                    // a firewall can close an idle connection just as it is reused.
                     guard case .broken = HTTPFailure(error, target: target), !Task.isCancelled else { throw error }
                     closeIdle(origin)
                     guard request.isIdempotent, !state.withLock({ $0.isClosed }) else { throw error }

@@ -19,10 +19,10 @@ package struct HTTPRequest: Sendable {
     package var url: String
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]?
-    /// Whether the request is sent again on a new connection if a reused connection breaks (RFC 9112, 9.3.1). PUT and
-    /// DELETE are not by default, because a DCS uses them for compare-and-swap.
+    /// Whether the request is sent again on a new connection if a reused connection breaks (RFC 9112, 9.3.1). The
+    /// default is false for PUT and DELETE, because a DCS uses these methods for compare-and-swap.
     package var isIdempotent: Bool
-    /// Time spent on resolving the host name extends the deadline by at most this much.
+    /// The maximum time by which the request's deadline is extended to make up for a slow DNS lookup.
     package var maximumDNSDelay = Duration.zero
 
     package init(

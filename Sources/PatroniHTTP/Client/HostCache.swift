@@ -5,8 +5,9 @@ import NIOPosix
 import PatroniPlatform
 import Synchronization
 
-/// Runs at most one lookup per host, each on its own thread. NIO's resolver has one serial queue, on which a slow name
-/// would delay every other connection, including those to the DCS.
+/// Resolves host names and caches the results. At most one lookup runs per host, each on its own thread. NIO's resolver
+/// is not used, because it has one serial queue, on which a slow name would delay every other connection, including
+/// connections to the DCS.
 package final class HostCache: Sendable {
     /// A lookup that is running or has just finished.
     struct Lookup: Sendable {

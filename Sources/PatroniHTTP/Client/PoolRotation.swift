@@ -8,8 +8,9 @@ extension ClientTLSSettings {
     var files: [FilePath] { [caFile, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
 }
 
-/// The pool that is known to work, and optionally a newer one that has not succeeded yet. A renewed certificate that
-/// the server rejects must not cost the leader its lock.
+/// Holds the connection pool whose certificates are known to work, and optionally a pool with renewed certificates that
+/// has not completed a request yet. The old pool is kept as a fallback, so that the leader does not lose its lock if
+/// the DCS rejects a renewed certificate.
 struct PoolRotation: Sendable {
     private(set) var verified: HTTPConnectionPool
     private(set) var candidate: HTTPConnectionPool?
@@ -21,7 +22,8 @@ struct PoolRotation: Sendable {
 
     mutating func setCandidate(_ newer: HTTPConnectionPool) { candidate = newer }
 
-    /// Records that a pool received a response. An older pool closes when its last request ends.
+    /// Records that a request through this pool received a response. If the pool has the renewed certificates, it
+    /// replaces the old pool, which closes when its last request ends.
     mutating func recordSuccess(_ connections: HTTPConnectionPool) {
         guard connections === candidate else { return }
         verified = connections

@@ -1,4 +1,4 @@
-// A response body that is read as it arrives, such as that of a watch.
+// An HTTP response body that is read as it arrives, such as the event stream of a DCS watch.
 
 import NIOCore
 import Synchronization

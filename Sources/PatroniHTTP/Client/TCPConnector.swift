@@ -14,7 +14,8 @@ struct TCPConnector: Sendable {
     let target: String
     let initialize: @Sendable (any Channel) throws -> Void
 
-    /// Time spent waiting for DNS extends the deadline by at most `lookupAllowance`. Returns the extended deadline.
+    /// Connects to the host. Time spent waiting for DNS extends the deadline by at most `maximumDNSDelay`. Returns the
+    /// channel and the extended deadline.
     func connect(
         to host: String, by deadline: NIODeadline, lookupAllowance: TimeAmount = .zero
     ) async throws -> (channel: any Channel, deadline: NIODeadline) {
@@ -73,7 +74,8 @@ private struct KnownAddresses: Resolver, Sendable {
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { addresses(in: .inet6) }
     func cancelQueries() {}
 
-    /// Completes in a later tick, so that NIO has sent both queries before it handles the first result.
+    /// Returns the addresses of one IP version. The result is delivered in a later event loop iteration, so that NIO
+    /// has issued both its A and AAAA queries before it handles the first result.
     private func addresses(in family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<[SocketAddress]> {
         loop.submit { addresses.filter { $0.protocol == family } }
     }

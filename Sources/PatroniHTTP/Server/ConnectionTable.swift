@@ -8,8 +8,8 @@ import Synchronization
 /// The event that a connection receives when it has exceeded the timeout of its state.
 struct ConnectionTimeoutEvent: Sendable {}
 
-/// One table and one timer for all connections. With a timer per connection, the cost of each request would grow with
-/// the number of connections.
+/// Tracks all open connections of the HTTP server and checks their timeouts with a single timer. With a timer per
+/// connection, the cost of each request would grow with the number of connections.
 final class ConnectionTable: Sendable {
     private struct Entry {
         let channel: any Channel

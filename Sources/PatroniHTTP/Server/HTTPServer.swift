@@ -13,7 +13,7 @@ import PatroniPlatform
 import PatroniSupport
 
 /// An HTTP/1.1 server with persistent connections. Patroni's server uses HTTP/1.0, but clients notice only a difference
-/// in speed. Calls must not overlap.
+/// in speed. Callers must wait for one method call to finish before they make the next.
 package actor HTTPServer {
     private let state: ServerState
     private let log: Logger
@@ -79,8 +79,8 @@ package actor HTTPServer {
     private func reloadCertificates(ifChangedFrom seen: [FileStamp?]) async -> [FileStamp?] {
         guard let before = options else { return seen }
         let current = await Self.stamps(before)
-        // The settings might have changed during the await. There is no further suspension point, so they cannot change
-        // again.
+        // Read the settings again, because they might have changed during the await above. They cannot change after
+        // this point, because the rest of the method does not suspend.
         guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else { return current }
         do throws(ServerFailure) {
             settings.tls = try ServerTLS(tls)
@@ -106,8 +106,8 @@ package actor HTTPServer {
         while state.connections.count > 0, time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(10)))
         }
-        // Do not wait for the close. A TLS client that does not acknowledge it would delay the termination of a pod by
-        // five seconds.
+        // Close the remaining connections without waiting for the close to complete. A TLS client that does not
+        // acknowledge the close would delay the termination of a pod by five seconds.
         for channel in state.connections.channels { channel.close(promise: nil) }
     }
 
@@ -163,8 +163,8 @@ package actor HTTPServer {
         // socket.
         return ServerBootstrap(group: PatroniEventLoop.shared)
             .serverChannelOption(.backlog, value: Int32(clamping: options.backlog ?? 65535))
-            // Accept one connection per event, because an extra accept that finds nothing costs more than the next
-            // event.
+            // Accept only one connection per event, because an extra `accept` call that finds no connection costs more
+            // than handling another event.
             .serverChannelOption(.maxMessagesPerRead, value: 1)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)

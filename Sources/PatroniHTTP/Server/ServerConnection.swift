@@ -8,8 +8,8 @@ import NIOSSL
 import PatroniPlatform
 import PatroniSupport
 
-/// Runs on the event loop, like every channel handler. Pipelined requests wait in `pending`. Reading is paused while a
-/// response is being produced, so the queue is bounded by one read buffer.
+/// The channel handler for one client connection. It runs on the event loop. Pipelined requests wait in `pending`,
+/// which holds at most one read buffer of input because reading is paused while a response is being produced.
 final class ServerConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = Never
@@ -79,7 +79,8 @@ final class ServerConnection: ChannelDuplexHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ConnectionTimeoutEvent {
-            // Only a client that was sending a body receives an error response. The others have no request in progress.
+            // Send 408 only if the client was in the middle of sending a request body. In every other phase, just close
+            // the connection.
             if case .reading = phase { refuse(408, context) } else { context.close(promise: nil) }
             return
         }
@@ -180,7 +181,8 @@ final class ServerConnection: ChannelDuplexHandler {
         var response = response
         // A response to HEAD has neither a body nor headers (API-015).
         if head.method == .HEAD { response.shape = .bareStatus }
-        // Only an HTTP/1.1 client can distinguish a bare status from the start of a longer response.
+        // Keep the connection open after a response without headers only for an HTTP/1.1 client. An HTTP/1.0 client
+        // cannot tell that the response has ended until the connection closes.
         let canKeep = response.shape == .full || response.shape == .bareStatus && Self.isHTTP11(head)
         let keepsAlive =
             head.isKeepAlive && canKeep && response.stream == nil && !hasClientClosedInput && !server.isStopping
@@ -206,8 +208,9 @@ final class ServerConnection: ChannelDuplexHandler {
             """)
     }
 
-    /// Corks the socket, so that the end of the response and the close are sent in one packet, which saves CPU time.
-    /// This is not done with TLS, whose shutdown waits for a client that would still be waiting for the response.
+    /// Sets TCP_CORK, so that the end of the response and the close are sent in one packet, which saves CPU time. Do
+    /// not use this with TLS: the TLS shutdown waits for the client, and the client would still be waiting for the
+    /// corked response.
     private func corkUntilClosed(_ context: ChannelHandlerContext) {
         try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
     }
@@ -294,8 +297,8 @@ final class ServerConnection: ChannelDuplexHandler {
         context.writeAndFlush(Self.wrapOutboundOut(context.channel.allocator.buffer(bytes: bytes)), promise: promise)
     }
 
-    /// The timeout for states that have none. The request handler has its own deadlines, and a PostgreSQL restart can
-    /// take hours.
+    /// A timeout of one year, used for connection phases that must not time out. The request handler has its own
+    /// deadlines, and a PostgreSQL restart can take hours.
     private static let unlimitedTimeout: Duration = .seconds(86_400 * 365)
 
     private func setTimeout(_ context: ChannelHandlerContext, isIdle: Bool, _ timeout: Duration) {

@@ -44,8 +44,8 @@ package struct ServerLimits: Sendable {
     package var idleTimeout: Duration = .seconds(60)
     /// The timeout for the client to receive the response.
     package var writeTimeout: Duration = .seconds(10)
-    /// The maximum number of connections, which is reduced if the limit on open files is lower. Beyond it, the
-    /// connections that have been idle longest are closed, or the new one if all are busy.
+    /// The maximum number of connections. It is reduced if the limit on open files is lower. At the maximum, the server
+    /// closes the connections that have been idle longest, or rejects the new connection if all connections are busy.
     package var maximumConnections = 16_384
 
     package init() {}

@@ -16,8 +16,8 @@ struct InstanceIdentity: Equatable {
         }
     }
 
-    /// Queries the metadata service. Its default address is the same in all AWS regions, and the environment variable
-    /// is the one that the AWS tools read.
+    /// Queries the EC2 instance metadata service. Its default address is the same in all AWS regions. The AWS tools use
+    /// the same environment variable to override that address.
     static func fetch(
         _ address: String = ProcessEnvironment.read()["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254"
     ) async throws(LookupError) -> Self {
@@ -26,7 +26,8 @@ struct InstanceIdentity: Equatable {
         let timeout = Duration.seconds(2.1)
         do throws(HTTPFailure) {
             let http = try HTTPTransport()
-            // Instances with the older metadata service respond without a token.
+            // Continue without a token if this request fails, because the older version of the metadata service needs
+            // none.
             let token = try? await http.send(
                 HTTPRequest(
                     .put, base + "/latest/api/token", headers: [("X-aws-ec2-metadata-token-ttl-seconds", "60")],

@@ -4,7 +4,7 @@ import ArgumentParser
 import Logging
 import PatroniSupport
 
-/// The options and exit statuses are the same as Patroni's (TOOL-040 to TOOL-043).
+/// The `config-switch` subcommand. Its options and exit statuses are the same as Patroni's (TOOL-040 to TOOL-043).
 struct BarmanConfigSwitch: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "config-switch", abstract: "Applies one of Barman's configuration models; for on_role_change.",
@@ -47,7 +47,8 @@ struct BarmanConfigSwitch: HelperCommand {
     @Flag(name: .customLong("reset"), help: "Apply none: the server's own configuration counts again")
     var reset = false
 
-    /// Patroni requires this option, although its help text gives a default (TOOL-082).
+    /// The role changes that trigger the switch. This option is optional here, whereas Patroni requires it although its
+    /// help text gives a default (TOOL-082).
     @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
     var switchWhen = SwitchCondition.promoted
 

@@ -4,7 +4,7 @@ import ArgumentParser
 import Logging
 import PatroniSupport
 
-/// The options and exit statuses are the same as Patroni's (TOOL-037 to TOOL-039).
+/// The `recover` subcommand. Its options and exit statuses are the same as Patroni's (TOOL-037 to TOOL-039).
 struct BarmanRecover: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover", abstract: "Restores a backup into this machine's data directory.",
@@ -27,7 +27,8 @@ struct BarmanRecover: HelperCommand {
     @Option(name: .customLong("loop-wait"), help: "Seconds between two looks at how far it is")
     var loopWait = 10
 
-    /// Absorbs the additional options that the agent passes to every method (TOOL-032).
+    /// Accepts and ignores the additional options that the agent passes to every replica creation or bootstrap method
+    /// (TOOL-032).
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []
 
     func execute() async -> Int32 {

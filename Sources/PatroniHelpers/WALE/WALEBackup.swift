@@ -40,8 +40,8 @@ struct WALEBackup: Equatable {
     }
 
     /// Computes the LSN from a WAL file name and an offset. WAL-E supports only 16 MB segments. The name has eight
-    /// digits each for the timeline, the high half of the LSN and the segment number within it. Patroni drops the last
-    /// digit of such an LSN (TOOL-081).
+    /// hexadecimal digits each for the timeline, the high half of the LSN and the segment number. Patroni's version of
+    /// this computation drops the last digit of the LSN (TOOL-081).
     private static func position(file: Substring, offset: UInt64) -> LSN? {
         guard file.utf8.count == 24, offset < 1 << 24, let high = UInt64(file.dropFirst(8).prefix(8), radix: 16),
             let number = UInt64(file.dropFirst(16), radix: 16), number < 256

@@ -6,8 +6,8 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-/// The options are the same as Patroni's (TOOL-015 to TOOL-024). The numeric switches also accept other Boolean
-/// spellings.
+/// The `patroni_wale_restore` command. Its options are the same as Patroni's (TOOL-015 to TOOL-024). Options that take
+/// 0 or 1 also accept other Boolean spellings.
 struct WALERestoreCommand: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni_wale_restore",

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Owns the rules' `RuleMemory` and applies the few changes that do not come from a rule.
+/// Owns the rules' `RuleState` and applies the few changes that do not come from a rule.
 final class DecisionMemory {
     private(set) var current = RuleState()
     private var hasReadDCS = false

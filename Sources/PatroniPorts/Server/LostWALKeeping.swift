@@ -8,8 +8,8 @@ package protocol LostWALKeeping: Sendable {
     /// Records the commits that the stopped server has and `leader` lacks, and copies their WAL. Call this method before the data
     /// directory is removed.
     func preserveLostWAL(comparedWith leader: Upstream) async
-    /// Returns the diverged WAL tails recorded on this member, newest first.
+    /// Returns this member's records of diverged WAL, newest first.
     func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL]
-    /// Returns the individual transactions of each recorded tail whose WAL was preserved.
+    /// Returns the individual lost transactions for each record of diverged WAL whose WAL files were preserved.
     func lostChanges(by deadline: Moment) async -> [LostChanges]
 }

@@ -20,8 +20,9 @@ package protocol MajorUpgrading: Sendable {
     func activateUpgradedCluster() async throws(JobFailure)
     /// Removes the new cluster and makes the old one startable again.
     func rollBackUpgrade() async throws(JobFailure)
-    /// Rolls back an upgrade that a killed agent left incomplete. A fully converted cluster is kept, because the plan in the DCS
-    /// determines its fate. Call this method before the first observation.
+    /// Rolls back an upgrade that was left incomplete because the agent was killed. A fully converted cluster is kept,
+    /// because the plan in the DCS determines whether it is activated or removed. Call this method before PostgreSQL is
+    /// first observed.
     func recoverInterruptedUpgrade() async
     /// Collects planner statistics in the upgraded cluster.
     func analyze(by deadline: Moment) async throws(JobFailure)
@@ -41,7 +42,8 @@ package protocol MajorUpgrading: Sendable {
 /// Whether a member can delete the old cluster before it has a copy of the new one.
 package enum OldDataDeletion: Sendable, Hashable {
     case forbidden
-    /// Another replica has the new cluster. The old data is deleted if it is in the way and contains nothing unique.
+    /// Another replica already has the new cluster. The old data is deleted if it is in the way of the clone and
+    /// contains nothing that exists only on this member.
     case redundant
     /// An operator has requested the reinitialization.
     case requested
@@ -51,6 +53,7 @@ package enum OldDataDeletion: Sendable, Hashable {
 package enum UpgradedCopy: Sendable, Hashable {
     /// The copy is complete and waits for ``MajorUpgrading/activateUpgradedCluster()``.
     case staged
-    /// The data directory cannot be swapped, so it has to be emptied first, which is allowed.
+    /// The data directory cannot be swapped with a staged copy, so the caller has to empty it before cloning. Deleting
+    /// the old data is allowed.
     case needsEmptyDirectory
 }

@@ -7,7 +7,8 @@ import PatroniSupport
 
 /// Reports the state of the local server and its data directory.
 package protocol ServerMonitoring: Sendable {
-    /// Yields when a new cycle might find a change, for example after the postmaster has exited or a slot has been created.
+    /// Yields a value whenever a new HA cycle might find a change, for example after the postmaster has exited or a
+    /// slot has been created.
     var changeEvents: AsyncStream<Void> { get }
 
     /// Returns the state of the data directory and the server. A replica that is not on `leaderTimeline` is queried twice.

@@ -19,7 +19,8 @@ package struct SlotRequirements: Sendable {
     package var tags: Tags
     package var settings: ClusterSettings
     package var isLeader: Bool
-    /// Whether the cluster has a leader. If this member is the leader, its promotion must also be complete (HA-280).
+    /// Whether unused slots that hold back vacuum can be dropped. This requires that the cluster has a leader and, if
+    /// this member is the leader, that its promotion is complete (HA-280).
     package var mayDropSlotsHoldingBackVacuum: Bool
 
     package init(

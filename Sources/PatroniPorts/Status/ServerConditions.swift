@@ -1,7 +1,7 @@
 // Local conditions that explain a member's state. They are reported by `GET /why`, and no rule depends on them.
 
 package struct ServerConditions: Sendable, Hashable {
-    /// The data or WAL directory, if its volume is full.
+    /// The path of the data or WAL directory if its volume is full, and otherwise nil.
     package var directoryOnFullVolume: String?
     /// `recovery_min_apply_delay` of a delayed replica, with its unit.
     package var applyDelay: String?

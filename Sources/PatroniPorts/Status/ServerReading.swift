@@ -5,7 +5,8 @@ import PatroniSupport
 
 /// The result of one status query.
 package struct ServerReading: Sendable, Hashable {
-    /// The server status, or nil if no connection was available, which implies nothing about the server.
+    /// The status of PostgreSQL, or nil if the agent had no connection available for the query. Nil does not mean that
+    /// PostgreSQL is down.
     package var status: ServerStatus?
     package var walSenders: [WalSender]
     /// When the query was sent. The result does not include later changes.
@@ -30,14 +31,15 @@ extension StatusSnapshot {
         return fresh
     }
 
-    /// Whether PostgreSQL is queried in the current state (API-091).
+    /// Whether the REST API queries PostgreSQL, which it does only while the member is running, starting or restarting
+    /// (API-091).
     package var shouldQueryServer: Bool { [.running, .restarting, .starting].contains(state) }
 }
 
 extension ServerStatus {
-    /// Keeps the newer timeline of the two, because replay never returns to an older timeline while PostgreSQL runs. If
-    /// replication connections are rejected, the HA loop might have seen a newer timeline than this reading, and other
-    /// members use it to evaluate this member's WAL.
+    /// Returns this status with the timeline from `seen` if that timeline is newer, because replay never returns to an
+    /// older timeline while PostgreSQL runs. If replication connections are rejected, the HA loop might have seen a
+    /// newer timeline than this reading. Other members use the reported timeline to evaluate this member's WAL.
     fileprivate func keepingNewerTimeline(from seen: ServerStatus) -> ServerStatus {
         guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStart,
             case .running(let earlier) = seen, earlier.postmasterStart == start, let newest = earlier.timeline,
@@ -47,8 +49,10 @@ extension ServerStatus {
         return .running(server)
     }
 
-    /// Reports `shared`, the last common timeline, if this member is on a different timeline with the cluster's current
-    /// ID. Other members must not mistake it for the cluster's timeline and wait for this member.
+    /// Returns this status with its timeline replaced by `shared`, the last timeline that this member has in common
+    /// with the cluster. This applies if the member's timeline has the cluster's current ID but was created by a
+    /// different promotion. Other members would otherwise mistake it for the cluster's timeline and wait for this
+    /// member.
     package func reporting(sharedTimeline shared: Timeline?) -> ServerStatus {
         guard let shared, case .running(var server) = self, server.timeline == shared.next else { return self }
         server.timeline = shared

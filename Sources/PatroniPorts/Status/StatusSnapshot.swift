@@ -6,8 +6,9 @@ import PatroniHA
 import PatroniSupport
 import Synchronization
 
-/// The agent publishes a snapshot after every observation and every HA cycle. It includes when the next cycle is due,
-/// so that health checks fail automatically if the HA loop hangs.
+/// The state of this member as the REST API reports it. The agent publishes a snapshot after every observation and
+/// every HA cycle. The snapshot includes when the next cycle is due, so that health checks fail automatically if the HA
+/// loop hangs.
 package struct StatusSnapshot: Sendable, Hashable {
     package var name: MemberName
     package var scope: String
@@ -26,8 +27,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var server: ServerStatus
     /// When ``server`` was observed.
     package var serverObservedAt: Moment
-    /// The last timeline shared with the cluster. It is set if this member is on a different timeline with the
-    /// cluster's current ID.
+    /// The last timeline that this member has in common with the cluster. It is set only if this member's timeline has
+    /// the cluster's current ID but was created by a different promotion.
     package var sharedTimeline: Timeline?
     package var walSenders: [WalSender]
     package var systemIdentifier: SystemIdentifier?
@@ -134,7 +135,8 @@ package final class StatusHolder: Sendable {
     }
 
     private let state: Mutex<VersionedSnapshot>
-    /// The REST API that serves these snapshots. It is set later, because it can only be created after the agent.
+    /// The REST API that serves these snapshots. It is attached after initialization, because the REST API can only be
+    /// created after the agent.
     private let service = Mutex<(any StatusService)?>(nil)
 
     package init(_ first: StatusSnapshot) { state = Mutex(VersionedSnapshot(snapshot: first)) }
@@ -145,7 +147,8 @@ package final class StatusHolder: Sendable {
 
     package func attach(_ service: any StatusService) { self.service.withLock { $0 = service } }
 
-    /// Passes changed settings to the REST API. Returns an error message if it keeps the old ones.
+    /// Passes changed settings to the REST API. Returns an error message if the REST API could not apply them and keeps
+    /// its old settings.
     package func reconfigure(_ settings: RestAPISettings) async -> String? {
         let service = service.withLock { $0 }
         return await service?.reconfigure(settings)

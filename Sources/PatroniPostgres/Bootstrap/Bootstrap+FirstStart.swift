@@ -5,8 +5,9 @@ import PatroniConfiguration
 import PatroniPlatform
 
 extension Bootstrap {
-    /// Returns the configuration for the first start. After a custom method, the server trusts local connections, uses
-    /// the method's recovery settings, and runs without hot standby if it promotes itself.
+    /// Returns the configuration for the first start of PostgreSQL. After a custom bootstrap method, the server trusts
+    /// local connections and uses the method's recovery settings. If the restored server promotes itself at the end of
+    /// recovery, hot standby is turned off.
     func firstStartConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
         let plan = plan
         var desired = DesiredConfiguration(parameters: parameters, recovery: plan.recovery)

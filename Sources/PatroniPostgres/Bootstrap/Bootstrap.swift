@@ -60,10 +60,11 @@ struct Bootstrap: Sendable {
     let server: LocalServer
     let settings: BootstrapSettings
     let binaries: PostgresBinaries
-    /// Whether the method has already run the recovery, in which case its recovery settings must not be applied again.
+    /// Whether the custom bootstrap method has already completed the recovery. If so, the method's recovery settings
+    /// must not be applied again.
     var isRecovered = false
 
-    /// The plan that the settings describe. Reading it has no side effects.
+    /// The bootstrap plan that follows from the `bootstrap` settings. Reading this property has no side effects.
     var plan: BootstrapPlan {
         if !settings.isCustom { return BootstrapPlan(method: .initdb) }
         let section = settings.methods[settings.method]?.object ?? JSONObject()
@@ -79,10 +80,11 @@ struct Bootstrap: Sendable {
         return plan
     }
 
-    /// Runs the bootstrap method. The data directory must be empty. After a failure, the caller must move it aside
-    /// (HA-055). Cancelling the task terminates the tool.
+    /// Runs the bootstrap method. The data directory must be empty. After a failure, the caller must move the data
+    /// directory aside (HA-055). Cancelling the task terminates initdb or the custom command.
     ///
-    /// - Returns: The value of ``isRecovered`` for the first start.
+    /// - Returns: Whether the method has already completed the recovery. Assign this value to ``isRecovered`` for the
+    ///   first start.
     @discardableResult
     func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {
         var isRecovered = false
@@ -108,7 +110,8 @@ struct Bootstrap: Sendable {
         var arguments = options.arguments + ["--pgdata=\(server.files.dataDirectory)"]
         let superuser = server.settings.superuser
         if !superuser.username.isEmpty { arguments.append("--username=\(superuser.username)") }
-        // The passfile's directory is the only location that this process is certain to be able to write to.
+        // initdb's password file is created next to the passfile, because that is the only directory that the agent is
+        // certain to be able to write to.
         let passwordFile = superuser.password == nil ? nil : server.settings.passfile.appendingSuffix(".initdb")
         if let passwordFile, let password = superuser.password {
             let files = server.files
@@ -147,8 +150,8 @@ struct Bootstrap: Sendable {
             try await leftover?.shutDown()
         } catch { throw .server(error) }
         do throws(FileError) {
-            // The directory was restored from a backup. Its configuration files are restored from their backup copies,
-            // and nothing in it must trigger an immediate promotion (HA-060).
+            // The data directory was restored from a backup. Restore missing configuration files from their backup
+            // copies, and remove anything that would trigger an immediate promotion (HA-060).
             let configuration = ServerConfiguration(server)
             try await configuration.prepareRestored(ServerParameters.desired(server))
             if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {

@@ -9,7 +9,8 @@ struct BootstrapUsers: Sendable {
     let server: LocalServer
     let binaries: PostgresBinaries
 
-    /// Creates or alters the roles and runs the hook. `local` is the superuser's connection to this server.
+    /// Creates or alters the superuser, replication and rewind roles, and runs the `post_bootstrap` script `hook`.
+    /// `local` is the superuser's connection string for the local server.
     func create(
         _ local: ConnectionString, hook: String?, by deadline: Moment
     ) async throws(BootstrapError) {
@@ -34,8 +35,8 @@ struct BootstrapUsers: Sendable {
         await connection.close()
     }
 
-    /// Returns `local` without a statement timeout and with local commits, because setup must not wait for standbys
-    /// that do not exist yet.
+    /// Returns the connection string `local` with `statement_timeout=0` and `synchronous_commit=local`. The cluster
+    /// setup must not wait for synchronous standbys, which do not exist yet.
     static func setupConnection(_ local: ConnectionString) -> ConnectionString {
         var connection = local
         connection["options"] = "-c statement_timeout=0 -c synchronous_commit=local"

@@ -1,5 +1,6 @@
-// Records that a clone is in progress. pg_basebackup fills directories outside the data directory first, and if it
-// fails, nothing in the data directory refers to them. All functions block.
+// A marker file that records a clone in progress and the directories that it writes to. pg_basebackup fills tablespace
+// and WAL directories before the data directory, so after a failure only this file shows where they are. All functions
+// block.
 
 import PatroniPlatform
 import PatroniSupport
@@ -7,8 +8,8 @@ import SystemPackage
 
 /// A marker file that exists next to the data directory while a clone is in progress.
 struct CloneMarker: Sendable, Hashable {
-    /// The directories that the clone writes to and that were empty before it started. Everything in them belongs to
-    /// the clone.
+    /// The tablespace and WAL directories that the clone writes to and that were empty before it started. All files in
+    /// these directories therefore belong to the clone.
     var directories: [ExternalDirectory] = []
 
     private static let header =

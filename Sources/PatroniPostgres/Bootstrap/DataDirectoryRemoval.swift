@@ -10,8 +10,8 @@ package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
     case notADataDirectory(FilePath)
     /// A server is still running in the directory. Nothing was changed.
     case serverRunning(pid: Int32)
-    /// A server might be running in the directory. The value explains why this could not be determined. Nothing was
-    /// changed.
+    /// A server might be running in the directory, so nothing was changed. The associated value explains why the check
+    /// for a running server was inconclusive.
     case serverPossiblyRunning(String)
     case file(FileError)
 
@@ -28,8 +28,8 @@ package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
 /// The result of removing a data directory.
 package enum RemovalOutcome: Sendable, Hashable {
     case removed
-    /// The directory was removed, but files of other clusters remain in its tablespace directories. The messages
-    /// describe them.
+    /// The data directory was removed, but files of other clusters remain in its tablespace directories. Each string is
+    /// a warning about files that were kept.
     case removedLeavingOtherFiles([String])
     /// The directory could not be removed, so it was renamed.
     case renamed(to: FilePath, because: FileError)
@@ -58,15 +58,16 @@ package enum DataDirectoryRemoval {
         try await offPool { () throws(RemovalError) -> FilePath in try moveAsideBlocking(path) }
     }
 
-    /// Standard top-level directories. They are never emptied, regardless of the configuration.
+    /// The standard top-level directories of a Linux system. They are never emptied, even if `data_dir` is set to one
+    /// of them.
     private static let systemDirectories: Set<String> = [
         "bin", "boot", "dev", "etc", "home", "lib", "lib32", "lib64", "libx32", "lost+found", "media", "mnt", "opt",
         "proc",
         "root", "run", "sbin", "srv", "sys", "tmp", "usr", "var",
     ]
 
-    /// Returns whether the directory may be removed to reinitialize a member. Other top-level directories are allowed
-    /// because volumes are often mounted there.
+    /// Returns whether the directory is allowed to be removed to reinitialize a member. System directories such as
+    /// `/usr` are refused. Other top-level directories are allowed, because volumes are often mounted there.
     package static func isRemovable(_ path: FilePath) -> Bool {
         let parts = path.components.filter { $0.kind != .currentDirectory }
         guard path.isAbsolute, let first = parts.first, !parts.contains("..") else { return false }
@@ -122,7 +123,8 @@ package enum DataDirectoryRemoval {
         try AtomicFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
     }
 
-    /// Restores the control file, because a directory that could not be removed might still be intact.
+    /// Moves the control file back to its original name after a failed removal, because the data directory might still
+    /// be intact.
     private static func unmarkForRemoval(_ path: FilePath) {
         let mark = path.appending(IncompleteDataDirectory.removalMarker)
         guard let control = try? FileReading.bytes(mark) else { return }

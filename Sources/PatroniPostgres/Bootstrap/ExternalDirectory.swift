@@ -1,6 +1,6 @@
-// The tablespace and WAL directories that a cluster has outside its data directory. Other clusters can have files in
-// the same locations, so files are identified by name and each directory is checked for use by other clusters. All
-// functions block.
+// The tablespace and WAL directories of a cluster that are outside its data directory. Other PostgreSQL clusters can
+// keep files in the same directories. Before anything is removed, the cluster's files are therefore identified by name,
+// and the directory is checked for use by another cluster. All functions block.
 
 import Glibc
 import PatroniPlatform
@@ -11,7 +11,8 @@ package struct ExternalDirectory: Sendable, Hashable {
 
     package var kind: Kind
     package var path: FilePath
-    /// The symbolic link in the data directory that points here, or nil if a clone failed before it created the link.
+    /// The path of the symbolic link in the data directory that points to this directory, or nil if a clone failed
+    /// before it created the link.
     package var link: FilePath?
 
     package init(kind: Kind, path: FilePath, link: FilePath? = nil) {
@@ -41,8 +42,8 @@ package struct ExternalDirectory: Sendable, Hashable {
         }
     }
 
-    /// Returns whether a cluster of this major version creates a file with this name here. If the version is nil, any
-    /// version matches.
+    /// Returns whether a cluster of the given major version creates a file called `name` in this directory. If
+    /// `version` is nil, files of any version match.
     package func isClusterFile(_ name: String, version: Int?) -> Bool {
         switch kind {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
@@ -121,8 +122,9 @@ package struct ClusterOnDisk: Sendable, Hashable {
         }
     }
 
-    /// Returns whether this cluster uses the directory. Tablespaces of different major versions can share a directory,
-    /// which does not count as use.
+    /// Returns whether this cluster keeps its WAL or a tablespace in `directory`. Different major versions can share a
+    /// tablespace directory without conflict, so the result is false for a tablespace if this cluster's version differs
+    /// from `version`.
     func uses(_ directory: ExternalDirectory, version: Int?) -> Bool {
         if directory.kind == .tablespace, let version, let own = self.version, version != own { return false }
         guard let place = FileReading.realPath(directory.path), let directories = try? ExternalDirectory.all(of: dataDirectory) else {

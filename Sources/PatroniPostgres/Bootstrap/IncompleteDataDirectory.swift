@@ -12,8 +12,9 @@ enum IncompleteDataDirectory {
     /// Returns whether the directory is incomplete and unused, so that the next clone may replace it. This call blocks.
     static func isAbandoned(_ data: FilePath) -> Bool { isIncomplete(at: data) && !isInUse(data) }
 
-    /// A directory is complete if a server has ever started in it. It is also complete if it has a control file, unless
-    /// the base backup had not yet flushed its files.
+    /// Returns whether the data directory is a partial clone or is partly removed. A directory counts as complete if a
+    /// server has ever started in it. It also counts as complete if it has a control file, unless pg_basebackup had not
+    /// yet flushed its files to disk.
     private static func isIncomplete(at data: FilePath) -> Bool {
         func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")
@@ -25,8 +26,8 @@ enum IncompleteDataDirectory {
         return has("backup_label") || FileReading.exists(CloneMarker.path(data)) && hasFiles(data)
     }
 
-    /// Returns whether another process is using the directory. A restore can outlive the agent that started it, or be
-    /// run by an operator.
+    /// Returns whether another process is using the directory. For example, a restore tool can keep running after the
+    /// agent that started it has exited, or an operator can be running a restore.
     private static func isInUse(_ data: FilePath) -> Bool {
         let paths = Set([data, FileReading.realPath(data) ?? data])
         return ProcessTable.all().contains { process in

@@ -5,13 +5,14 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A server that runs with the script's port, parameters and pg_hba.conf rules. The agent shuts it down and starts it
-/// again with its own.
+/// A PostgreSQL server that a custom script has started with the script's own port, parameters and pg_hba.conf rules.
+/// The agent shuts the server down and restarts it with the agent's configuration.
 struct LeftoverServer: Sendable {
     private let postmaster: Postmaster
     private let binaries: PostgresBinaries
 
-    /// Returns the running server, or nil if none was found. If the search is inconclusive, the next start fails.
+    /// Returns the server that is running in the data directory, or nil if none was found. An inconclusive search also
+    /// returns nil, and the next attempt to start PostgreSQL then fails.
     static func find(in dataDirectory: FilePath, binaries: PostgresBinaries) async -> LeftoverServer? {
         let search = await Postmaster.find(
             dataDirectory: dataDirectory, binaries: binaries, by: SystemTime().now + .seconds(10))
@@ -19,14 +20,14 @@ struct LeftoverServer: Sendable {
         return LeftoverServer(postmaster: postmaster, binaries: binaries)
     }
 
-    /// Waits until the server is a primary. An earlier restart would discard a recovery target that only the script
-    /// supplied.
+    /// Waits until the server has finished recovery and is a primary. Restarting the server before that would lose a
+    /// recovery target that only the bootstrap script has set.
     func waitForEndOfRecovery() async throws(PostmasterError) {
         let time = postmaster.time
         let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, binaries: binaries, time: time)
         while !Task.isCancelled, !postmaster.hasExited {
-            // The status must be checked first, because the control file of a restored backup shows "in production"
-            // until recovery has begun.
+            // Check that the postmaster is ready before reading the control file. The control file of a restored backup
+            // also shows "in production" until recovery has begun.
             let deadline = time.now + .seconds(10)
             if await postmaster.status(by: deadline) == .ready,
                 (try? await reader.read(by: deadline))?.state == .inProduction

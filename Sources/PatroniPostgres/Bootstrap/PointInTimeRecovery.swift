@@ -8,9 +8,10 @@ import SystemPackage
 
 /// Replays a restored data directory to its recovery target and leaves it shut down on a new timeline.
 ///
-/// The member does not hold the leader lock, so no step may produce a server that accepts writes, even if the agent dies.
-/// A postmaster does the replay, because only its checkpointer recycles WAL, and shuts down at the target. A single-user
-/// backend then ends the recovery. An interrupted recovery keeps `recovery.signal` and continues at the next start.
+/// The member does not hold the leader lock, so PostgreSQL must never accept writes, even if the agent dies. First a
+/// postmaster replays the WAL and shuts down at the target. (Only a postmaster has a checkpointer, which recycles WAL.)
+/// Then a single-user backend ends the recovery. An interrupted recovery keeps `recovery.signal` and continues at the
+/// next start.
 struct PointInTimeRecovery: Sendable {
     let server: LocalServer
     let binaries: PostgresBinaries
@@ -26,13 +27,14 @@ struct PointInTimeRecovery: Sendable {
             }
         } catch { throw JobFailure(error.description) }
         let options = await commandLineOverrides()
-        // `recovery_target_action` applies only at a stop point. Without a stop point, the postmaster would accept
-        // writes.
+        // Replay with a postmaster only if the target has a stop point (a time, LSN, name or transaction ID). Without a
+        // stop point, `recovery_target_action` has no effect, and the postmaster would end recovery and accept writes.
         if target.hasStopPoint { try await replay(options) }
         try await endRecovery(options)
     }
 
-    /// Overrides for the restored configuration files, which might come from another member.
+    /// Returns command-line parameters that override the restored configuration files, because those files might come
+    /// from another member.
     private func commandLineOverrides() async -> Parameters {
         let desired = ServerParameters.desired(server)
         var options = Parameters(ServerParameters.options(desired).map { ($0.name, $0.value) })
@@ -62,7 +64,8 @@ struct PointInTimeRecovery: Sendable {
         } catch { throw JobFailure(error.description) }
         await postmaster.waitForExit()
         guard postmaster.hasExited else {
-            // In its own task, so that the cancellation does not end the wait.
+            // Stop the postmaster in a separate task, so that the cancellation of the current task does not interrupt
+            // the wait for the shutdown.
             _ = await Task { await postmaster.stop(.immediate, by: time.now + .seconds(10)) }.value
             throw JobFailure("the recovery was cancelled")
         }

@@ -25,8 +25,8 @@ extension ReplicaCreation {
             let nonEmpty = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
             }
-            // A method that keeps existing data resumes from an earlier clone, so the directories of that clone stay on
-            // the list.
+            // Keep the directories that an earlier clone recorded in the marker file, because a method with `keep_data`
+            // resumes that clone.
             let earlier = CloneMarker.read(data)?.directories ?? []
             let record = CloneMarker(directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {

@@ -11,7 +11,7 @@ import SystemPackage
 enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
     /// Every method failed. The array has one message for each method.
     case allMethodsFailed([String])
-    /// No member is running and no method is marked `no_leader`.
+    /// There is no running member to clone from, and no replica creation method is marked `no_leader`.
     case noSourceAvailable
     case cancelled
     case removal(RemovalError)
@@ -31,7 +31,7 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
 package struct ReplicaCreation: Sendable {
     let server: LocalServer
     let binaries: PostgresBinaries
-    /// The methods, in the order in which they are tried (HA-066, HA-067).
+    /// The names of the replica creation methods, in the order in which they are tried (HA-066, HA-067).
     private let methods: [String]
     let time: any TimeSource
     let logger: Logger
@@ -48,7 +48,7 @@ package struct ReplicaCreation: Sendable {
         self.time = time
     }
 
-    /// Whether any method works without a running member (HA-065).
+    /// Whether any replica creation method works without a running member to clone from (HA-065).
     var worksWithoutSourceMember: Bool { methods.contains(where: worksWithoutSourceMember) }
 
     private func worksWithoutSourceMember(_ method: String) -> Bool {

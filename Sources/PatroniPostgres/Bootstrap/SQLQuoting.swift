@@ -5,8 +5,8 @@ import PatroniSupport
 package enum SQLQuoting {
     static func identifier(_ name: String) -> String { name.doubleQuoted }
 
-    /// Quotes the name only if its characters require it. Keywords are not detected, so the name should follow a schema
-    /// qualifier.
+    /// Quotes the name only if it contains characters that require quoting. SQL keywords are not detected, so use the
+    /// result only after a schema qualifier, where keywords are allowed.
     package static func identifierIfNeeded(_ name: String) -> String {
         let isPlain = name.utf8.allSatisfy { byte in
             switch byte {

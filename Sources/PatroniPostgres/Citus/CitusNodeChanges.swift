@@ -2,9 +2,9 @@
 
 import PatroniClusterModel
 
-/// The changes respect three Citus constraints. No two rows can have the same address, and the primary's row is never
-/// removed. Rows can be added or removed only while the metadata of all primaries is in sync, which is not the case in
-/// a transaction that has moved a node.
+/// Computes `pg_dist_node` changes that respect three Citus constraints. Two rows cannot have the same address. The
+/// primary's row is never removed. Rows can be added or removed only while the metadata of all primaries is in sync,
+/// which is not the case in a transaction that has changed a node's address.
 enum CitusNodeChanges {
     /// Returns the changes to apply. If `isHidden` is true, the primary gets an unreachable address, so that statements
     /// block until the transaction ends (HA-333). `hasMoved` is true if the open transaction has already moved a node.
@@ -13,7 +13,7 @@ enum CitusNodeChanges {
     ) -> [CitusNodeChange] {
         let rows = table.filter { $0.group == desired.group }.sorted { $0.id < $1.id }
         guard let primary = rows.first(where: \.isPrimary) else {
-            // A primary that has no row does not need to be hidden.
+            // The group has no primary in `pg_dist_node`, so there is no address to make unreachable.
             if isHidden { return [] }
             return [.add(desired.primary, group: desired.group, isPrimary: true)]
                 + desired.secondaries.map { .add($0, group: desired.group, isPrimary: false) }
@@ -32,7 +32,8 @@ enum CitusNodeChanges {
         while !unusedRows.isEmpty, !missing.isEmpty {
             changes.append(.move(id: unusedRows.removeFirst().id, to: missing.removeFirst()))
         }
-        // The next comparison makes the remaining changes.
+        // Rows cannot be added or removed in a transaction that changes an address. The next periodic comparison adds
+        // or removes them.
         if hasMoved || !changes.isEmpty { return changes }
         return unusedRows.map { .remove($0.address) }
             + missing.map { .add($0, group: desired.group, isPrimary: false) }

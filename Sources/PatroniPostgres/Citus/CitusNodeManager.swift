@@ -18,12 +18,12 @@ actor CitusNodeManager: CitusNodeTable {
     private var connection: SQLConnection?
     private var processingTask: Task<Void, Never>?
     private var alarm: Alarm?
-    /// The callers that are waiting for an update, keyed by its ID.
+    /// The callers that are waiting for a `pg_dist_node` update to be applied, keyed by the ID of the update.
     private var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
     /// Incremented when this server stops being the primary. The results of work started in an earlier generation are
     /// ignored.
     private var generation = 0
-    /// The most recent error. It is logged only once, although it recurs with every comparison.
+    /// The most recent error. It is kept so that an error that recurs in every periodic update is logged only once.
     private var lastError = ""
 
     init(time: any TimeSource, logger: Logger, openConnection: @escaping ConnectionFactory) {
@@ -32,14 +32,15 @@ actor CitusNodeManager: CitusNodeTable {
         log = logger
     }
 
-    /// Queues the periodic comparison with the topology that was read from the DCS at `seen`.
+    /// Queues updates that make `pg_dist_node` match the topology that was read from the DCS at the time `seen`.
     func reconcile(_ desired: [CitusTopology], seen: Moment) {
         queue.reconcile(desired, readAt: seen)
         startProcessing()
     }
 
-    /// Handles a worker's notice. If the worker is about to stop its primary, this waits until that primary is hidden
-    /// and clients are blocked. Otherwise it returns immediately.
+    /// Handles a switchover notification from a Citus worker. If the worker is about to stop its primary, this method
+    /// waits until that primary has an unreachable address in `pg_dist_node`, which blocks its clients. Otherwise it
+    /// returns immediately.
     func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async {
         let number = queue.enqueue(notice, desired, at: time.now)
         startProcessing()
@@ -109,7 +110,8 @@ actor CitusNodeManager: CitusNodeTable {
 
     /// Applies an update and returns whether its transaction is still open.
     private func apply(_ update: CitusUpdateQueue.Update) async throws(SQLError) -> Bool {
-        // Citus terminates running statements after the cooldown, so a lock wait cannot last much longer.
+        // Allow the cooldown plus a margin. Citus terminates conflicting statements after the cooldown, so the wait for
+        // their locks cannot last much longer.
         let deadline = time.now + update.cooldown + .seconds(10)
         let connection = try await ensureConnected(by: deadline)
         let isOpen = queue.transaction != nil
@@ -129,11 +131,12 @@ actor CitusNodeManager: CitusNodeTable {
 
     private func ensureConnected(by deadline: Moment) async throws(SQLError) -> SQLConnection {
         if let connection, await connection.isOpen { return connection }
-        // The transaction ended with the old connection.
+        // Any open transaction was rolled back when the previous connection closed.
         queue.clearTransaction()
         let newConnection = try await openConnection(min(deadline, time.now + .seconds(3)))
-        // `pg_dist_node` is reconciled after every failover, so its changes need no synchronous standby. A coordinator
-        // standby that is down, as after a failover, must not block the clients of a worker.
+        // Commit without waiting for a synchronous standby. This is safe because `pg_dist_node` is reconciled again
+        // after every failover. Otherwise a coordinator standby that is down, as after a failover, would block the
+        // clients of a worker.
         try await newConnection.execute("SET synchronous_commit = local", by: deadline)
         connection = newConnection
         return newConnection
@@ -153,8 +156,8 @@ actor CitusNodeManager: CitusNodeTable {
 }
 
 extension SQLError {
-    /// Whether the server is shutting down or has become a replica, as in every switchover of the coordinator. The next
-    /// primary reconciles `pg_dist_node` again.
+    /// Whether this error shows that the server is shutting down or has become a replica, as happens in every
+    /// switchover of the coordinator. The next primary reconciles `pg_dist_node` again.
     var indicatesDemotion: Bool {
         switch self {
         case .connectionLost, .cancelled, .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): true

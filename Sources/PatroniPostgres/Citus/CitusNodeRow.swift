@@ -3,7 +3,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A row of `pg_dist_node`. Its ID and role never change, so nodes that swap roles also swap rows.
+/// A row of `pg_dist_node`. The ID and role of a row never change, so when two nodes swap roles, their addresses are
+/// swapped between the rows.
 struct CitusNodeRow: Sendable, Hashable {
     var id: Int
     var group: Int

@@ -3,19 +3,21 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A queue that applies one change at a time, because Citus locks the table for each change.
+/// A queue of `pg_dist_node` updates. It applies one update at a time, because Citus locks the table for each change.
 ///
-/// During a switchover, a worker sends three notices (``CitusNotice``). The first opens a transaction that hides the
-/// worker's primary, and the last commits it. Statements that need the worker block until then and are routed to the
-/// new primary (HA-333).
+/// During its switchover, a Citus worker sends three notifications (``CitusWorkerNotification``) to the coordinator. The first
+/// opens a transaction that gives the worker's primary an unreachable address, and the last commits that transaction.
+/// Statements that need the worker block until the commit and are then routed to the new primary (HA-333).
 struct CitusUpdateQueue: Sendable {
     struct Update: Sendable, Hashable {
         let id: Int
         let desired: CitusTopology
-        /// The notice that caused the update, or nil if the periodic comparison caused it.
+        /// The worker's switchover notification that caused the update, or nil if the update comes from the periodic
+        /// comparison of `pg_dist_node` with the DCS.
         let notice: CitusWorkerNotification?
 
-        /// Whether the transaction stays open for the next notice.
+        /// Whether the transaction on `pg_dist_node` stays open after this update, until the worker's next switchover
+        /// notification.
         var keepsTransactionOpen: Bool { notice.map { $0.kind != .afterPromote } ?? false }
         var hidesPrimary: Bool { notice?.kind == .beforeDemote }
         var cooldown: Duration { notice?.cooldown ?? .seconds(10) }
@@ -34,20 +36,21 @@ struct CitusUpdateQueue: Sendable {
         case rollBack
     }
 
-    /// The pending updates, at most one per group, oldest first.
+    /// The pending `pg_dist_node` updates, oldest first. There is at most one for each Citus group.
     private(set) var updates: [Update] = []
     private(set) var transaction: OpenTransaction?
     private var lastNoticeTimes: [Int: Moment] = [:]
     private var lastID = 0
 
-    /// Queues the update for a worker's notice and returns its ID.
+    /// Queues the `pg_dist_node` update for a worker's switchover notification, and returns the ID of the update.
     mutating func enqueue(_ notice: CitusWorkerNotification, _ desired: CitusTopology, at now: Moment) -> Int {
         lastNoticeTimes[desired.group] = now
         return add(desired, notice)
     }
 
-    /// Queues an update for each group. `seen` is the time at which the DCS was read. A group is skipped if its worker
-    /// has sent a notice since then, or if the change announced by a notice is incomplete.
+    /// Queues an update for each Citus group in the topology that was read from the DCS. A group is skipped if its
+    /// worker has sent a switchover notification since that read, or if the update for an earlier notification is
+    /// incomplete.
     mutating func reconcile(_ all: [CitusTopology], readAt seen: Moment) {
         for desired in all where transaction?.group != desired.group {
             if let noticed = lastNoticeTimes[desired.group], noticed >= seen { continue }
@@ -67,8 +70,8 @@ struct CitusUpdateQueue: Sendable {
         return lastID
     }
 
-    /// Returns the next step. While a transaction is open, only updates for its group are applied. Otherwise the
-    /// coordinator's update has priority.
+    /// Returns what the caller must do next. While a transaction is open, only updates for the Citus group of that
+    /// transaction are applied. Otherwise the update for the coordinator's group comes first.
     func nextStep(at now: Moment) -> Step {
         if let transaction {
             if let update = updates.first(where: { $0.desired.group == transaction.group }) { return .change(update) }

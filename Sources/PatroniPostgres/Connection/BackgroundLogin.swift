@@ -3,8 +3,9 @@
 import PatroniPlatform
 import PatroniSupport
 
-/// Logins can take longer than one HA loop cycle (DNS, LDAP, a locked catalog). If every cycle started a new attempt, none
-/// would finish, and the abandoned backends would use up `max_connections`. At most one attempt is in progress.
+/// Connects to PostgreSQL in the background, with at most one attempt in progress. A login can take longer than one HA
+/// cycle, for example because of DNS, LDAP or a locked catalog. If every cycle started a new attempt, none would
+/// finish, and the abandoned backends would use up `max_connections`.
 actor BackgroundLogin {
     private struct Outcome: Sendable {
         var result: Result<SQLConnection, SQLError>
@@ -18,14 +19,15 @@ actor BackgroundLogin {
     }
 
     private static let timeout: Duration = .seconds(30)
-    /// How long a failed attempt is reported to callers. An older failure might not reflect the server's current state.
+    /// How long the error of a failed attempt is returned to callers before a new attempt starts. An older error might
+    /// not reflect the server's current state.
     private static let failureLifetime: Duration = .seconds(3)
 
     private let time: any TimeSource
     private let setup: String?
     private var attempt: Attempt?
 
-    /// `setup` is a script that runs on each new connection.
+    /// `setup` is SQL that runs on each new connection.
     init(setup: String? = nil, time: any TimeSource) {
         self.setup = setup
         self.time = time

@@ -29,11 +29,12 @@ extension PostgresSettings {
         return connection
     }
 
-    /// The HA loop's connection string, for checks that run outside the agent.
+    /// The connection string that the HA loop uses for the local server. It is exposed for checks that run outside the
+    /// agent.
     package var agentConnection: ConnectionString { localConnection(.patroni) }
 
-    /// Returns the connection for updating the coordinator's `pg_dist_node`. Its transactions stay open during a
-    /// worker's switchover.
+    /// Returns the connection string for updating the coordinator's `pg_dist_node`. It disables the statement and
+    /// idle-in-transaction timeouts, because a transaction stays open during a worker's switchover.
     func citusConnection(to database: String) -> ConnectionString {
         var connection = localConnection(.citus, statementTimeout: false)
         connection["dbname"] = database
@@ -41,8 +42,8 @@ extension PostgresSettings {
         return connection
     }
 
-    /// Returns a replication connection to the local server (CFG-112). The superuser can also replicate if pg_hba.conf
-    /// allows it.
+    /// Returns the connection string for a replication connection to the local server (CFG-112). If `asSuperuser` is
+    /// true, it uses the superuser, which works only if pg_hba.conf allows that.
     func localReplicationConnection(asSuperuser: Bool = false) -> ConnectionString {
         replicationConnection(
             localAddress(usesUnixSocket: usesUnixSocketForReplication), as: asSuperuser ? superuser : replication)

@@ -17,8 +17,8 @@ extension ConnectionString {
             return single.resolvedAttempts(host)
         }
         guard attempts.count > 1, parameters["target_session_attrs"] == "prefer-standby" else { return attempts }
-        // Each attempt covers only one server, so all addresses are tried for a standby first, and then again for any
-        // server.
+        // Emulate `prefer-standby`. Each attempt connects to only one server, so try all addresses with `standby`
+        // first, and then all addresses again with `any`.
         return ["standby", "any"].flatMap { sessionAttribute in
             attempts.map { attempt in
                 var single = attempt

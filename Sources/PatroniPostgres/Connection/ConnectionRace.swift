@@ -5,7 +5,7 @@ import CLibpq
 import Glibc
 import PatroniSupport
 
-/// The connection attempts in progress. The connection's actor polls their sockets.
+/// The concurrent attempts to connect to the addresses of one connection string. `SQLConnection` polls their sockets.
 struct ConnectionRace {
     private struct PendingConnection {
         var handle: LibpqHandle
@@ -27,8 +27,8 @@ struct ConnectionRace {
 
     var sockets: [pollfd] { runningAttempts.map(\.socket) }
 
-    /// Starts the attempts that are due and returns how long to wait for a response. Throws if all attempts have
-    /// failed.
+    /// Starts the connection attempts that are due, and returns the time until which the caller should wait for a
+    /// response. Throws if all attempts have failed.
     mutating func startDueAttempts(at now: Moment, by deadline: Moment) throws(SQLError) -> Moment {
         while runningAttempts.isEmpty || now >= nextAttemptTime, let next = unstartedAttempts.popFirst() {
             guard let handle = LibpqHandle.start(next) else { throw .cannotConnect(.other, message: "out of memory") }
@@ -73,8 +73,8 @@ struct ConnectionRace {
         return all.combinedError
     }
 
-    /// All failures combined into one error of the most informative kind. For example, a rejected login proves that a
-    /// server is running.
+    /// One error that combines the messages of all failed attempts and has the most informative failure kind. For
+    /// example, a rejected login is more informative than a timeout, because it proves that a server is running.
     private var combinedError: SQLError {
         var kind = SQLError.ConnectFailure.other
         var messages: [String] = []

@@ -38,8 +38,9 @@ final class LibpqHandle {
         return handle
     }
 
-    /// The keywords that the installed libpq supports, or an empty set if they are unavailable. An older libpq rejects
-    /// unknown keywords, and omitting them does not change which server is reached.
+    /// The connection keywords that the installed libpq supports, or an empty set if libpq could not list them.
+    /// Unsupported keywords are omitted from a connection attempt, because an older libpq would reject them. Omitting
+    /// them does not change which server is reached.
     private static let supportedKeywords: Set<String> = {
         guard let options = PQconndefaults() else { return [] }
         defer { PQconninfoFree(options) }

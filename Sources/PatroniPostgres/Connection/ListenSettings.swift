@@ -6,8 +6,8 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// The settings that determine how the agent and other clients reach the server, and that change only at a start
-/// (CFG-283).
+/// The settings that determine how the agent and other clients reach PostgreSQL. A change takes effect only when
+/// PostgreSQL is restarted (CFG-283).
 package struct ListenSettings: Sendable, Hashable {
     package var listenAddresses: String
     package var port: Int
@@ -15,8 +15,8 @@ package struct ListenSettings: Sendable, Hashable {
     /// The address at which other hosts reach the server, as published in the member's `conn_url`.
     package var connectAddress: Endpoint
 
-    /// Returns whether the server's listening sockets differ. A change to `connectAddress` alone takes effect
-    /// immediately.
+    /// Returns whether PostgreSQL listens on different sockets with the `other` settings. `connectAddress` is not
+    /// compared, because a change to it alone needs no restart.
     func listensDifferently(from other: ListenSettings) -> Bool {
         (listenAddresses, port) != (other.listenAddresses, other.port) || socketDirectories != other.socketDirectories
     }
@@ -39,8 +39,8 @@ extension PostgresSettings {
 }
 
 extension Postmaster {
-    /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`. An earlier agent might have
-    /// started the server before the settings were changed.
+    /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`, and otherwise nil. They can differ
+    /// if a previous agent process started PostgreSQL before the settings were changed.
     package func listenSettings(differingFrom desired: ListenSettings, by deadline: Moment) async -> ListenSettings? {
         await pidFile(by: deadline)?.listenSettings(differingFrom: desired)
     }
@@ -51,8 +51,8 @@ extension PostmasterFile {
         var actual = desired
         if let port, port != desired.port {
             actual.port = port
-            // If clients use a different port than the server listens on, that port is known only from the
-            // configuration.
+            // Correct the port of the connect address only if it is configured to equal the listen port. If clients use
+            // a different port, only the configuration specifies it.
             if desired.connectAddress.port == desired.port { actual.connectAddress.port = port }
             if let socketDirectory { actual.socketDirectories = socketDirectory }
         }

@@ -8,7 +8,7 @@ extension LoginRefusal {
     package init?(_ error: SQLError) {
         guard case .cannotConnect(let failure, let message) = error else { return nil }
         switch failure {
-        // The message contains the file name in every locale.
+        // A rejection by pg_hba.conf is recognized by that file name, which appears in the message in every locale.
         case .authentication: self.init(message.contains("pg_hba.conf") ? .hostBasedAuthentication : .credentials, message)
         case .tooManyConnections: self.init(.connectionLimit, message)
         case .refused: self.init(.address, message)

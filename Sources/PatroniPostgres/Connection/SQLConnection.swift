@@ -65,7 +65,8 @@ package actor SQLConnection {
         self.time = time
     }
 
-    /// Whether the connection is still open on both sides. The check sends nothing but consumes pending input.
+    /// Whether neither the agent nor the server has closed the connection. The check sends nothing, but it consumes any
+    /// input that has arrived.
     package var isOpen: Bool {
         if let handle, !handle.isStillOpen { self.handle = nil }
         return handle != nil
@@ -80,7 +81,8 @@ package actor SQLConnection {
         try await cancellable { connection throws(SQLError) in try connection.run(sql, parameters, deadline) }
     }
 
-    /// Runs a query that reads settings. The query sees their configured values instead of the ``SessionParameters``.
+    /// Runs a query that reads PostgreSQL settings. The query sees the values that the server is configured with, not
+    /// the overrides that the agent applies to its own session (``SessionParameters``).
     package nonisolated func queryWithConfiguredSettings(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
@@ -91,7 +93,7 @@ package actor SQLConnection {
                 try connection.run(script: "ROLLBACK", deadline)
                 return rows
             } catch {
-                // The next user of the connection must not inherit the transaction.
+                // Close the connection, so that its next user does not inherit the open transaction.
                 connection.close()
                 throw error
             }
@@ -171,8 +173,9 @@ package actor SQLConnection {
         return try result.get()
     }
 
-    /// This must be an actor method, because a closure passed to the cancellation handler can run on the cooperative
-    /// pool and block it, even if the closure is isolated.
+    /// Runs `work` on the connection's dedicated thread. This must be an actor method. A closure passed directly to
+    /// `withTaskCancellationHandler` can run on Swift's cooperative thread pool and block it, even if the closure is
+    /// isolated to the actor.
     private func onThread<Value: Sendable>(
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async -> Result<Value, SQLError> {

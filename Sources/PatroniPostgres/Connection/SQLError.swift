@@ -1,4 +1,4 @@
-// SQL and connection errors, classified as far as the decision rules require.
+// SQL and connection errors, divided into the categories that the HA decision rules need to distinguish.
 
 /// The failure of a query or a connection attempt.
 package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {

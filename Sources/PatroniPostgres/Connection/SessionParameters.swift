@@ -2,16 +2,18 @@
 
 import PatroniSupport
 
-/// Values for one session. They are applied with `SET` after connecting, because the valid names depend on the server
-/// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.
+/// The parameters that the agent sets in each of its sessions. They are applied with `SET` after connecting, for two
+/// reasons. The valid names depend on the server version, and `SET LOCAL … TO DEFAULT` can still reveal the values that
+/// the server is configured with.
 package struct SessionParameters: Sendable {
     private var values: [(name: String, value: String)] = [
         // A replica rejects every query at the serializable isolation level.
         ("default_transaction_isolation", "read committed"),
         ("default_transaction_read_only", "off"),
-        // Every statement has a client-side deadline, and connections are kept between HA loop cycles.
+        // Disable server-side timeouts, because every statement has a client-side deadline and connections stay open
+        // between HA cycles.
         ("lock_timeout", "0"), ("idle_in_transaction_session_timeout", "0"), ("exit_on_error", "off"), ("jit", "off"),
-        // Results are parsed as text.
+        // Fix the output formats, because the agent parses results as text.
         ("DateStyle", "ISO"), ("IntervalStyle", "postgres"), ("bytea_output", "hex"), ("extra_float_digits", "1"),
         ("standard_conforming_strings", "on"),
     ]
@@ -40,8 +42,9 @@ package struct SessionParameters: Sendable {
 }
 
 extension ConnectionString {
-    /// libpq evaluates `target_session_attrs=read-write` before any `SET` can run, and rejects a primary that has
-    /// `default_transaction_read_only` on.
+    /// Returns a copy whose `options` turn `default_transaction_read_only` off if the connection requires a writable
+    /// server. libpq evaluates `target_session_attrs=read-write` before any `SET` can run, and would otherwise reject a
+    /// primary on which that parameter is on.
     func acceptingReadOnlyDefault() -> ConnectionString {
         guard self["target_session_attrs"] == "read-write" else { return self }
         var copy = self

@@ -1,5 +1,5 @@
-// Requests WAL from the upstream in the same way as a WAL receiver, to determine why streaming fails. The WAL receiver
-// reports its error only in the server log, whose location is unknown.
+// Determines why streaming replication fails, by requesting WAL from the upstream in the same way as a WAL receiver.
+// The real WAL receiver reports its error only in the PostgreSQL log, and the agent cannot locate that log.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -17,8 +17,8 @@ struct StreamProbe: Sendable {
     /// How long to wait for data. An upstream that accepts the command may have nothing to send yet.
     private static let timeout: Duration = .milliseconds(300)
 
-    /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The slot is tested only if
-    /// streaming without it works, because a slot serves one connection at a time.
+    /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The first test uses no
+    /// replication slot. The slot is tested only if that test succeeds, because a slot serves one connection at a time.
     func obstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamObstacle? {
         let rest = "PHYSICAL \(startLSN) TIMELINE \(timeline)"
         if let found = await probe("START_REPLICATION \(rest)", by: deadline, time) { return found }
@@ -32,7 +32,8 @@ struct StreamProbe: Sendable {
         var parameters = upstream
         parameters["replication"] = "1"
         parameters["connect_timeout"] = "3"
-        // The upstream must not mistake this connection for the replica's, especially in `synchronous_standby_names`.
+        // Use the agent's `application_name`, so that the upstream does not mistake this connection for the replica,
+        // especially when it matches `synchronous_standby_names`.
         parameters["application_name"] = ConnectionPurpose.patroni.rawValue
         do throws(SQLError) {
             let connection = try await SQLConnection.open(parameters, by: deadline, time: time)

@@ -58,7 +58,7 @@ package enum DataDirectoryAccess {
         guard user != 0, let found = try ownership(path) else { return nil }
         guard found.user == user else { throw .wrongOwner(path: path, owner: found.user, us: user) }
         if isAccepted(found.mode) { return nil }
-        // The intended group permissions cannot be recovered, so initdb's default mode is used.
+        // Use initdb's default mode, because the group permissions that the directory originally had are unknown.
         do throws(FileError) { try FileOwnership.setMode(0o700, of: path) } catch {
             throw .modeChangeFailed(path: path, mode: found.mode, error)
         }
@@ -68,8 +68,8 @@ package enum DataDirectoryAccess {
         return Correction(path: path, from: found.mode, to: updated.mode)
     }
 
-    /// Sets the agent's own files to the mode that matches the directory. Earlier releases always used 0600. This call
-    /// blocks.
+    /// Sets the mode of the agent's own files in the data directory to 0600 or 0640, to match the directory's group
+    /// access. Earlier releases always used 0600. This call blocks.
     static func correctAgentFiles(in path: FilePath) {
         for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
             try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))

@@ -4,15 +4,16 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A cluster is registered if `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging `postgresql-VERSION` then
-/// deletes its data directory, even if the data has since been upgraded or another program manages the server.
+/// A cluster for which `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging the package `postgresql-VERSION`
+/// deletes the data directory of such a cluster, even if the data has since been upgraded or another program manages
+/// the server.
 package struct DebianCluster: Sendable, Equatable {
     package static let defaultRoot: FilePath = "/etc/postgresql"
 
     package let version: String
     package let name: String
     package let configurationDirectory: FilePath
-    /// The names of the custom and extension parameters in its configuration.
+    /// The names of the custom and extension parameters (names that contain a dot) in the cluster's postgresql.conf.
     package let customParameters: [String]
 
     package var configurationFile: FilePath { configurationDirectory.appending("postgresql.conf") }

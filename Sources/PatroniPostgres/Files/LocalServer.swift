@@ -19,8 +19,8 @@ package struct LocalServer: Sendable, Equatable {
     /// The user that pg_rewind connects as: the rewind user if one is configured, and otherwise the superuser (HA-248).
     package var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
 
-    /// Returns a connection string for the leader. It requires a writable server, because the host name might now
-    /// resolve to a different server.
+    /// Returns a connection string for the leader. It sets `target_session_attrs=read-write`, because the leader's host
+    /// name might by now resolve to a server that is not the primary.
     package func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
         var connection = ConnectionString(to: address, as: user, database: settings.database)
         connection["target_session_attrs"] = "read-write"

@@ -35,13 +35,14 @@ struct RunningRecovery: Sendable, Equatable {
 }
 
 extension RecoveryConfiguration {
-    /// The settings that are compared. The other recovery settings matter only at the end of recovery.
+    /// The recovery settings whose running and desired values are compared. The other recovery settings matter only at
+    /// the end of recovery.
     static let comparedSettings = ParameterRule.recoverySettings.map(\.name).filter {
         $0 != "recovery_target_inclusive" && $0 != "recovery_target_action"
     }
 
-    /// Settings that may be defined in another file. They are left unchanged unless the agent's configuration sets them
-    /// (HA-257).
+    /// The recovery settings that an operator is allowed to define in a file that the agent does not manage. Such a
+    /// value is left unchanged unless the agent's configuration also sets the parameter (HA-257).
     private static let externallyConfigurableSettings: Set<String> = [
         "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "recovery_min_apply_delay",
         "restore_command",
@@ -124,7 +125,8 @@ extension RecoveryConfiguration {
         return nil
     }
 
-    /// libpq's defaults for omitted keywords, so that an equivalent string that the agent did not write compares equal.
+    /// libpq's defaults for omitted keywords. With them, a `primary_conninfo` that someone else wrote compares equal to
+    /// the agent's if both mean the same.
     private static let defaults = [
         "sslmode": "prefer", "gssencmode": "prefer", "channel_binding": "prefer", "sslnegotiation": "postgres",
     ]

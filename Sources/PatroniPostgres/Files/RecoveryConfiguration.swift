@@ -35,9 +35,9 @@ enum RecoveryConfiguration {
             ServerAddress(endpoint), slot: useSlots ? server.name.slotName : nil, parameters, server)
     }
 
-    /// Returns a standby leader's settings to replicate from the remote server or its archive (HA-223, HA-225). `first`
-    /// is a host that is known to respond. It is listed first, because a WAL receiver would hang on an unresponsive
-    /// host before it.
+    /// Returns the settings with which a standby leader replicates from the remote server or its archive (HA-223,
+    /// HA-225). `first` is a remote host that is known to respond. That host is moved to the front of the host list,
+    /// because a WAL receiver would hang on an unresponsive host listed before it.
     static func following(
         remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
     ) -> RecoverySettings {
@@ -48,7 +48,7 @@ enum RecoveryConfiguration {
         }
         let slot = remote.slotName.map { MemberName($0).slotName }
         var settings = following(address, slot: useSlots ? slot : nil, parameters, server)
-        // Any of the hosts might have become a replica of another, so the primary is selected.
+        // Connect only to the primary, because any of the remote hosts might have become a replica of another.
         if remote.hasSeveralHosts { settings.upstream?["target_session_attrs"] = "read-write" }
         return settings
     }
@@ -62,8 +62,8 @@ enum RecoveryConfiguration {
     }
 
     /// Settings that clear the recovery target, because a target in an included file would pause, promote or stop a
-    /// replica. They change only at a start, and PostgreSQL logs an error at every reload if one is removed. Primaries
-    /// therefore keep them after a promotion.
+    /// replica. These settings stay in the configuration after a promotion. They can change only at a server start, and
+    /// PostgreSQL would log an error at every reload if one were removed.
     static let clearedTargetSettings: Parameters = [
         "recovery_target": "", "recovery_target_lsn": "", "recovery_target_name": "", "recovery_target_time": "",
         "recovery_target_timeline": "latest", "recovery_target_xid": "",
@@ -95,7 +95,8 @@ enum RecoveryConfiguration {
     static func upstream(_ address: ServerAddress, _ server: LocalServer) -> ConnectionString {
         var connection = ConnectionString(
             to: address, as: server.settings.replication, database: server.settings.database)
-        // The default `connect_timeout` for tools has no effect on a WAL receiver, so only a configured value is kept.
+        // Remove the default `connect_timeout` that is added for tools, because it has no effect on a WAL receiver.
+        // Keep a value that the operator has configured.
         connection["connect_timeout"] = server.settings.replication.options["connect_timeout"]
         connection["application_name"] = server.name.text
         connection.setDefault("sslmode", "prefer")

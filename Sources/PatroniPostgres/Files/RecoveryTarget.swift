@@ -26,8 +26,9 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         if settings.isEmpty { return nil }
     }
 
-    /// Returns the target of a restored data directory whose recovery is incomplete. At the end of recovery, PostgreSQL
-    /// removes the signal file but not the settings. This call blocks.
+    /// Returns the recovery target of a restored data directory, or nil if no recovery is pending. The signal files
+    /// show whether recovery is pending, because PostgreSQL removes them at the end of recovery but leaves the target
+    /// settings. This call blocks.
     static func pending(in files: ServerFiles) -> RecoveryTarget? {
         let isStandby = FileReading.exists(files.standbySignal)
         let isRecovery = FileReading.exists(files.recoverySignal)

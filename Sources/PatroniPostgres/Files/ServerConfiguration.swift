@@ -22,8 +22,8 @@ package struct DesiredConfiguration: Sendable, Hashable {
     /// Whether `hot_standby_feedback` is forced on. Logical slots require it on this node and on its upstream
     /// (CFG-252).
     var enforcesHotStandbyFeedback = false
-    /// Whether the restored backup has its own recovery settings, so that the signal files and postgresql.auto.conf are
-    /// kept (HA-060).
+    /// Whether the signal files and postgresql.auto.conf are left unchanged, because the restored backup has its own
+    /// recovery settings (HA-060).
     var keepsExistingRecovery = false
 
     package init(parameters: Parameters, recovery: RecoverySettings? = nil) {
@@ -49,8 +49,8 @@ struct ConfigurationChange: Sendable, Hashable {
 /// Manages the configuration files of one server.
 package struct ServerConfiguration: Sendable {
     let server: LocalServer
-    /// The lower-case names of settings that this PostgreSQL supports in addition to the built-in rules. See
-    /// ``KnownSettings``.
+    /// The lower-case names of parameters that the installed PostgreSQL supports but for which the agent has no
+    /// built-in validation rule. See ``KnownSettings``.
     let knownSettings: Set<String>
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
@@ -148,8 +148,9 @@ package struct ServerConfiguration: Sendable {
         )
     }
 
-    /// Writes only the client authentication files, and returns whether the server must be reloaded. This is used if
-    /// the server rejects the agent's login, so that other settings cannot be compared.
+    /// Writes only pg_hba.conf and pg_ident.conf, and returns whether PostgreSQL must be reloaded. The agent uses this
+    /// method if PostgreSQL rejects its login, because it cannot query and compare the other settings without a
+    /// connection.
     func applyAuthenticationFiles(_ parameters: Parameters) async throws(FileError) -> Bool {
         let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
         return try await changeOffPool(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
@@ -177,7 +178,8 @@ package struct ServerConfiguration: Sendable {
         guard let password = connection["password"] else { return [:] }
         let path = server.settings.passfile
         let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }
-        // The data directory cannot serve as a fallback here, because pg_basebackup requires it to be empty.
+        // If the passfile could not be written, pass the password in the environment. The usual fallback, a passfile in
+        // the data directory, is not possible because pg_basebackup requires that directory to be empty.
         return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path.string]
     }
 

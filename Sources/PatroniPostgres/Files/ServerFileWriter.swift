@@ -55,8 +55,8 @@ package struct ServerFileWriter: Sendable {
         setOwner(of: files.configurationDirectory, toOwnerOf: files.dataDirectory)
     }
 
-    /// Creates the base configuration file if it is missing. The agent's file includes it for the operator's own
-    /// settings, and it starts as the file that initdb wrote.
+    /// Creates postgresql.base.conf if it is missing, from the postgresql.conf that initdb wrote. The base file holds
+    /// the operator's own settings, and the postgresql.conf that the agent generates includes it.
     func ensureBaseConfiguration() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
@@ -100,7 +100,8 @@ package struct ServerFileWriter: Sendable {
     /// The maximum size in bytes of a configuration file that is read.
     package static let maximumFileSize = 16 << 20
 
-    /// Removes recovery settings from postgresql.auto.conf, where they would override the agent's (CFG-261).
+    /// Removes recovery settings from postgresql.auto.conf, because they would override the recovery settings that the
+    /// agent writes (CFG-261). Returns whether the file changed.
     func removeRecoverySettingsFromAutoConf() throws(FileError) -> Bool {
         let path = files.automaticConfiguration
         guard let text = try? FileReading.text(path, limit: Self.maximumFileSize) else { return false }

@@ -1,5 +1,5 @@
-// Computes the server's desired parameters from the operator's settings, the controlled parameters and the cluster
-// state.
+// Computes the desired PostgreSQL parameters from the operator's settings, the parameters that Patroni controls and the
+// cluster state.
 
 import PatroniConfiguration
 import PatroniHA
@@ -47,8 +47,8 @@ package enum ServerParameters {
         if parameters["wal_keep_size"] == nil { parameters["wal_keep_size"] = "\(segments * 16)MB" }
     }
 
-    /// Returns the configured recovery settings. If `parameters` contains any, they replace the `recovery_conf` section
-    /// (CFG-254).
+    /// Returns the configured recovery settings. If `postgresql.parameters` contains any recovery settings, they are
+    /// used instead of the whole `recovery_conf` section (CFG-254).
     package static func recoveryConfiguration(_ server: LocalServer) -> Parameters {
         let misplaced = Parameters(server.settings.parameters).filter(ParameterRules.isRecoverySetting)
         return misplaced.isEmpty ? Parameters(server.settings.recoveryConfiguration) : misplaced

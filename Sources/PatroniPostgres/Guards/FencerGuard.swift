@@ -1,4 +1,5 @@
-// Enforces the lease with the fencer process: keeps it running and passes it the deadline and the postmaster to kill.
+// Manages the fencer, a separate process that kills PostgreSQL when the leader's lease expires. This code keeps the
+// fencer running and passes it the deadline and the postmaster to kill.
 
 import Logging
 import PatroniConfiguration
@@ -9,10 +10,10 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// Supervises the fencer and restarts it if it is killed.
+/// Supervises the fencer process and restarts it if it is killed.
 ///
-/// With `fencer.mode: off`, a fencer runs only while a promotion is pending. A promotion request cannot be withdrawn,
-/// so without a fencer the server could become a primary long after its agent has died and its lease has expired.
+/// With `fencer.mode: off`, a fencer still runs while a promotion is pending. A promotion request cannot be withdrawn,
+/// so without a fencer PostgreSQL could become a primary long after its agent has died and its lease has expired.
 final class FencerGuard: Sendable {
     private struct State {
         var fencer: Fencer?
@@ -20,15 +21,16 @@ final class FencerGuard: Sendable {
         var startError: String?
         /// The postmaster that the fencer kills when the lease expires.
         var server: ProcessHandle?
-        /// The reason why it is unknown whether a postmaster exists. Such a postmaster cannot be fenced.
+        /// The reason why the search for a running postmaster was inconclusive, or nil if it was conclusive. The fencer
+        /// cannot kill a postmaster that has not been identified.
         var postmasterLookupError: String?
         /// The most recent warning, so that it is logged only once.
         var lastWarning: String?
-        /// A fencing event from a previous fencer that the HA loop has not read yet.
+        /// The record that a previous fencer process killed PostgreSQL. It is kept until the HA loop has read it.
         var unreportedEvent: Fencer.KillRecord?
         /// Whether a fencer must be running.
         var isEnabled = true
-        /// The most recent write limit, or nil until the agent has set one.
+        /// Until when PostgreSQL is allowed to accept writes, or nil if the agent has not set a limit yet.
         var writeLimit: LeaderLease.Limit?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
@@ -54,8 +56,8 @@ final class FencerGuard: Sendable {
     private let log: Logger
     private let state = Mutex(State())
 
-    /// Creates the guard and replaces any fencer that an earlier agent left running. `search` is the result of
-    /// searching for a running server. This call blocks.
+    /// Creates the supervisor and replaces any fencer that the previous agent process left running. `search` is the
+    /// result of searching for a running postmaster. This call blocks.
     init(_ mode: FencerMode, dataDirectory: FilePath, search: PostmasterSearch, log: Logger) {
         directory = dataDirectory
         isRequired = mode == .required
@@ -72,7 +74,8 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// Starts or stops the fencer if `fencer.mode` is off.
+    /// If `fencer.mode` is off, starts a fencer when a promotion becomes pending and stops it afterwards. In the other
+    /// modes, this method does nothing.
     func setPromotionPending(_ isPending: Bool) {
         guard isOff else { return }
         state.withLock { state in
@@ -111,8 +114,8 @@ final class FencerGuard: Sendable {
     /// Records why it is unknown whether PostgreSQL is running. Pass nil if its state is known.
     func setPostmasterLookupError(_ reason: String?) { state.withLock { $0.postmasterLookupError = reason } }
 
-    /// The reason why a required fencer is not working, or nil if it works or is optional. A fencer that has just been
-    /// given its postmaster has up to one second to find it.
+    /// The reason why a required fencer is not working, or nil if it works or is optional. If the fencer has just been
+    /// given a postmaster, reading this property waits up to one second for the fencer to find that process.
     var requiredFencerProblem: String? {
         get async {
             guard isRequired else { return nil }
@@ -128,8 +131,8 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// The reason why a required fencer cannot kill the server, which must then not remain a primary. It is nil if the
-    /// fencer is optional.
+    /// The reason why a required fencer cannot kill PostgreSQL, or nil if it can or if the fencer is optional. While
+    /// there is a reason, PostgreSQL must not remain a primary.
     var failureReason: String? {
         guard isRequired else { return nil }
         return state.withLock { state in

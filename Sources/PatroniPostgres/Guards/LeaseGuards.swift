@@ -1,4 +1,4 @@
-// Combines the fencer and the watchdog into a single lease guard.
+// Combines the fencer and the watchdog, the two mechanisms that stop a primary when its lease expires.
 
 import Logging
 import PatroniClusterModel
@@ -12,7 +12,8 @@ package struct LeaseGuards: LeaseGuard {
     let fencer: FencerGuard
     private let watchdog: WatchdogGuard
 
-    /// Creates the guards. If an earlier agent left a server running, the fencer covers it from the start.
+    /// Sets up the fencer and the watchdog. If the previous agent process left PostgreSQL running, the fencer is given
+    /// that postmaster immediately.
     package init(_ configuration: AgentConfiguration, _ cluster: ClusterSettings, time: any TimeSource) async {
         let postgres = configuration.postgres
         let search = await Postmaster.find(
@@ -32,7 +33,7 @@ package struct LeaseGuards: LeaseGuard {
     /// The reason why the agent must not start, or nil if it may.
     package var startupError: String? { get async { await fencer.requiredFencerProblem } }
 
-    /// Shuts down the watchdog guard. Call this before the agent exits.
+    /// Performs the final update of the watchdog device. Call this before the agent exits.
     package func finish() async { await watchdog.finish() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
@@ -60,8 +61,8 @@ package struct LeaseGuards: LeaseGuard {
         WatchdogTarget(watchdog, cluster).problem
     }
 
-    /// Lists the working guards. `fencer` and `watchdog` are the reasons why each guard is not working, or nil if it
-    /// works.
+    /// Returns which of the fencer and the watchdog are working or, if neither is, the reasons. The parameters `fencer`
+    /// and `watchdog` are the reasons why each one is not working, or nil if it works.
     package static func summary(fencer: String?, watchdog: String?) -> String {
         let names = [fencer == nil ? "fencer" : nil, watchdog == nil ? "watchdog" : nil].compactMap(\.self)
         if !names.isEmpty { return names.joined(separator: ", ") }

@@ -1,5 +1,5 @@
-// Activates, feeds and disables the watchdog device (HA-291 to HA-296). A device that cannot be disabled is fed for as
-// long as the agent runs.
+// Activates the watchdog device, sends it keepalives and disables it (HA-291 to HA-296). A device that cannot be
+// disabled receives keepalives for as long as the agent runs.
 
 import Logging
 import PatroniConfiguration
@@ -13,12 +13,13 @@ struct WatchdogController {
     static let retryDelay: Duration = .seconds(60)
 
     private var device: WatchdogDevice?
-    /// The target that was most recently applied to the device.
+    /// The desired state (settings and lease expiry) that was most recently applied to the device.
     private var appliedTarget: WatchdogTarget?
     /// The time of the next keepalive, unless the lease is renewed earlier.
     private var nextKeepalive: Moment?
     private var failure: (problem: WatchdogProblem, order: WatchdogTarget, at: Moment)?
-    /// Devices that are no longer needed but cannot be disabled. Without keepalives they would reset a healthy node.
+    /// Watchdog devices that are no longer needed but cannot be disabled. They still receive keepalives, because they
+    /// would otherwise reset a healthy node.
     private var idleDevices: [WatchdogDevice] = []
     private var nextIdleKeepalive: Moment?
     private let log: Logger
@@ -37,15 +38,15 @@ struct WatchdogController {
     /// Whether the device is armed and will reset the node when the lease expires.
     var isArmed: Bool { device != nil }
 
-    /// Performs the work that is due. Returns the time of the next required call, assuming that the target does not
-    /// change.
+    /// Activates the device, sends a keepalive or disables the device, as `target` requires. Returns the time at which
+    /// this method must be called again if `target` does not change.
     mutating func update(_ target: WatchdogTarget, at now: Moment) -> Moment? {
         let next = guardLease(target, at: now)
         return [next, feedIdle(at: now)].compactMap(\.self).min()
     }
 
-    /// Prepares for the agent's exit. A device that cannot be disabled gets a final keepalive, to give the next agent
-    /// as much time as possible.
+    /// Prepares for the agent's exit. A device that cannot be disabled gets a final keepalive, so that the agent has as
+    /// much time as possible to restart before the node is reset.
     mutating func finish() {
         for device in idleDevices {
             try? device.keepAlive()
@@ -75,7 +76,8 @@ struct WatchdogController {
             stop()
             return nil
         }
-        // The lease is about to expire. The next leader relies on the timeout that was last set on the device.
+        // If the lease expires in less than a second, send no more keepalives. The next leader relies on this node
+        // being reset after the timeout that was last set on the device.
         guard target.timeout(at: now, until: end) >= 1 else { return nil }
         if isAwaitingRetry(target, now) { return nil }
         do throws(WatchdogProblem) {
@@ -155,12 +157,14 @@ struct WatchdogController {
         let isRenewed = appliedTarget?.leaseExpiry != end
         if !isRenewed, nextKeepalive.map({ now < $0 }) ?? true { return nextKeepalive }
         let seconds = target.timeout(at: now, until: end)
-        // New settings take effect at the next renewal, as they do for the lease (HA-296).
+        // Change the device's timeout only when the lease is renewed, because new settings also take effect for the
+        // lease only at a renewal (HA-296).
         if isRenewed, device.supportsSettingTimeout, seconds != device.timeout {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.setTimeout(seconds) }
             self.device = device
         }
-        // A renewal always sends a keepalive, because the timeout is either short enough or cannot be changed.
+        // Always send a keepalive after a lease renewal. At that point, the device's timeout either fits within the
+        // lease or cannot be changed.
         if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeout, until: end) {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.keepAlive() }
         }

@@ -14,14 +14,15 @@ actor WatchdogGuard {
     private struct SharedState {
         var target: WatchdogTarget
         var problem: WatchdogProblem?
-        /// The time until which activation is not retried, so that lease renewals have no effect. It is nil during an
-        /// update.
+        /// The time at which a failed activation of the device is retried. Until then, lease renewals do not trigger an
+        /// update of the device. It is nil while an update is running.
         var retryTime: Moment?
     }
 
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
-    /// The desired state and the latest result, which can be accessed without waiting for the device.
+    /// The desired state of the device and the result of the latest update. A mutex protects them, so that they can be
+    /// accessed while the actor is blocked on the device.
     private nonisolated let sharedState: Mutex<SharedState>
     private nonisolated let time: any TimeSource
     private nonisolated let log: Logger
@@ -54,7 +55,8 @@ actor WatchdogGuard {
         scheduleUpdate()
     }
 
-    /// Schedules an update. Each task applies the target that is current when it runs, so their order does not matter.
+    /// Schedules an update of the watchdog device. The order of the scheduled tasks does not matter, because each task
+    /// applies the desired state that is current when it runs.
     private nonisolated func scheduleUpdate() { Task { await update() } }
 
     private func update() {
@@ -78,8 +80,8 @@ actor WatchdogGuard {
         if number == timerGeneration { update() }
     }
 
-    /// Activates the device if necessary. The value is the reason why a required device could not be activated
-    /// (HA-127).
+    /// The reason why a required watchdog device could not be activated, or nil if it was activated or is not required
+    /// (HA-127). Reading this property activates the device if necessary.
     nonisolated var activationFailure: String? {
         get async {
             await update()

@@ -60,8 +60,9 @@ struct WatchdogTarget: Sendable, Equatable {
         }
     }
 
-    /// Returns a timeout that resets the node before the lease expires, regardless of DCS latency and the safety
-    /// margin. The device's timer starts at a keepalive, but the lease starts before its renewal was sent.
+    /// Returns the device timeout in seconds, shortened if necessary so that the node is reset before the lease
+    /// expires, regardless of DCS latency and the safety margin. The configured timeout can be too long, because the
+    /// device's timer starts at a keepalive, whereas the lease starts earlier, before the renewal request is sent.
     func timeout(at now: Moment, until end: Moment) -> Int { min(timeout, Int((end - now).wholeSeconds)) }
 }
 

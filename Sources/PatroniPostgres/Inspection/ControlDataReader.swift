@@ -137,8 +137,9 @@ package struct ControlDataReader: Sendable {
         }
     }
 
-    /// Returns the error that prevents reading the file. A file with the wrong owner or mode is not damaged, so the
-    /// member does not need to be reinitialized. This call blocks.
+    /// Returns the error that prevents reading the file, or nil if the file is readable or missing. This distinguishes
+    /// a control file with the wrong owner or mode from a damaged one, which would require reinitializing the member.
+    /// This call blocks.
     private static func readError(for file: FilePath) -> String? {
         do throws(FileError) {
             _ = try FileReading.part(of: file, from: 0, count: 1)

@@ -6,9 +6,9 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Observes a server without a SQL connection. Replication connections often still work, because they have their own
-/// users, addresses and pg_hba.conf lines. A primary can be identified without one, but a replica with an unknown LSN
-/// cannot be compared with other members.
+/// Determines the status of PostgreSQL without a SQL connection. A replication connection often still works, because it
+/// has its own user, address and pg_hba.conf lines. A primary can be recognized even without a replication connection.
+/// A replica needs one to report its LSN, without which it cannot be compared with other members.
 struct FallbackStatusProbe: Sendable {
     /// The settings with which the running server is reachable.
     var settings: PostgresSettings
@@ -24,7 +24,8 @@ struct FallbackStatusProbe: Sendable {
         guard await postmaster.status(by: deadline) == .ready, let control = try? await reader.read(by: deadline) else {
             return nil
         }
-        // The control file reaches one of these states before the server accepts its first connection.
+        // A server that accepts connections is always in one of these two states, because it updates the control file
+        // before it accepts the first connection.
         guard control.state == .inProduction || control.state == .inArchiveRecovery else { return nil }
         let isPrimary = control.state == .inProduction
         let known = lastStatus?.isPrimary == isPrimary ? lastStatus : nil

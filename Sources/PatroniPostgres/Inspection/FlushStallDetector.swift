@@ -11,7 +11,8 @@ struct FlushStallDetector: Sendable {
 
     /// Records a sample. Returns how long WAL has been pending without flush progress, or nil if none is pending.
     mutating func record(flushed: LSN, inserted: LSN, at now: Moment) -> Duration? {
-        // The insert LSN includes a page header before any record follows it, so a small difference is ignored.
+        // Ignore a small difference between the insert and flush LSNs. At the start of a WAL page, the insert LSN is
+        // already past the page header even though no record is waiting to be flushed.
         guard inserted.rawValue > flushed.rawValue + 64 else {
             (self.flushed, stalledSince) = (nil, nil)
             return nil
@@ -25,6 +26,7 @@ struct FlushStallDetector: Sendable {
     /// the WAL writer is sleeping.
     mutating func reset() { (flushed, stalledSince) = (nil, nil) }
 
-    /// A delay longer than any healthy disk needs. After it, a small test write checks the storage.
+    /// How long WAL can stay unflushed before the agent tests the storage with a small write. It is longer than any
+    /// healthy disk needs.
     static let threshold: Duration = .seconds(5)
 }

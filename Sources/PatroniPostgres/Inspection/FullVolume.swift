@@ -4,8 +4,9 @@ import Glibc
 import SystemPackage
 
 enum FullVolume {
-    /// The size of one default WAL segment. PostgreSQL deletes a segment that it could not fill, so a volume that it
-    /// failed to write to can have almost this much free space.
+    /// The free space below which a volume counts as full: one WAL segment of the default size. PostgreSQL deletes a
+    /// segment that it could not write completely, so a volume can have almost this much free space after a write has
+    /// failed.
     static let minimumFreeSpace: UInt64 = 16 << 20
 
     /// Returns the data directory or its `pg_wal` if that is on a full volume, and otherwise nil. This call blocks.

@@ -28,7 +28,8 @@ extension ServerInspector {
             ParameterNumber.formatted(text ?? "", type: row["vartype"] ?? "", unit: row["unit"])
         }
         let files = entries.map { ParameterReading.Entry(file: $0[0] ?? "", value: $0[1] ?? "") }
-        // The agent's session overrides some settings, and those values do not apply to other clients.
+        // If the value comes from the agent's own session, role or database, it does not apply to other clients. Report
+        // the value from the configuration files or the default instead.
         let isSessionOverride = ["client", "session", "user", "database", "database user"].contains(row["source"] ?? "")
         let value = isSessionOverride ? files.last?.value ?? shown(row["boot_val"]) : row["value"] ?? ""
         return ParameterReading(

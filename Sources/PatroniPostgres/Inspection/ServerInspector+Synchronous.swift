@@ -6,8 +6,9 @@ import PatroniPlatform
 import PatroniSupport
 
 extension ServerInspector {
-    /// Queries the standby names and the flush LSN. It runs first, so a standby that later reaches this LSN has all WAL
-    /// written before it (HA-182).
+    /// Queries `synchronous_standby_names` and the primary's flush LSN. This query runs before the WAL senders are
+    /// queried, so a standby that has reached this LSN has all WAL that was written before the setting was read
+    /// (HA-182).
     private static let settingsQuery = PreparedStatement(
         "patroni_synchronous",
         """
@@ -15,7 +16,8 @@ extension ServerInspector {
          pg_current_wal_flush_lsn() AS position, current_setting('server_version_num')::int >= 100000 AS any
         """)
 
-    /// Queries the WAL senders together with their slots, because any client can choose its `application_name`.
+    /// Queries the WAL senders together with their replication slots. The slot is needed to verify a standby's
+    /// identity, because any client can choose its `application_name`.
     private static let walSendersQuery = PreparedStatement(
         "patroni_streams",
         """

@@ -28,8 +28,8 @@ actor ServerInspector {
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
-    /// Sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error instead
-    /// of a hang.
+    /// SQL that sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error
+    /// instead of a hang.
     private static let setLockTimeoutSQL = "SET lock_timeout = 1000"
 
     private struct StandbyTimeline {
@@ -63,8 +63,9 @@ actor ServerInspector {
 
     // MARK: Status
 
-    /// Queries the server's status without pg_isready (HA-039, HA-153). `leaderTimeline` is the cluster's timeline. A
-    /// replica's own timeline is queried again for as long as it differs (HA-321).
+    /// Queries the server's status without pg_isready (HA-039, HA-153). `leaderTimeline` is the cluster's current
+    /// timeline. While a replica's timeline differs from it, every call queries the replica's timeline again instead of
+    /// using the cached value (HA-321).
     func status(
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
@@ -142,7 +143,7 @@ actor ServerInspector {
         try await query(WalSender.statement, by: deadline).map(WalSender.init)
     }
 
-    // MARK: other queries on this connection
+    // MARK: Other queries on this connection
 
     /// Runs a statement on the persistent connection.
     func query(
@@ -189,7 +190,8 @@ actor ServerInspector {
         {
             return known.timeline
         }
-        // The lookup gets at most two seconds so that it cannot make the status query time out. A fallback follows.
+        // Limit IDENTIFY_SYSTEM to two seconds, so that it cannot make the status query time out. If it fails, the
+        // timeline is derived from the status query below.
         let identifyDeadline = min(deadline, time.now + .seconds(2))
         for asSuperuser in [false, true] {
             guard
@@ -202,8 +204,9 @@ actor ServerInspector {
             if let start { newestTimeline = (system.timeline, start) }
             return system.timeline
         }
-        // The latest checkpoint can precede a promotion. If its timeline alone were used, a replica that has all WAL
-        // would never be promoted. Replay never returns to an older timeline while PostgreSQL is running.
+        // Use the newest timeline from any source. This is safe because replay never returns to an older timeline while
+        // PostgreSQL is running. The checkpoint's timeline alone is not enough: the latest checkpoint can precede a
+        // promotion, and a replica that has all WAL would then look outdated and never be promoted.
         let seen = newestTimeline.flatMap { $0.postmasterStart == start ? $0.timeline : nil }
         let newest = [snapshot.receivedTimeline, snapshot.checkpointTimeline, seen].compactMap(\.self).max()
         if let newest, let start { newestTimeline = (newest, start) }

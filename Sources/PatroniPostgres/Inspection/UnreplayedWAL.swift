@@ -6,8 +6,9 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// PostgreSQL starts its WAL receiver only after it has replayed everything in `pg_wal`. Until then it reports no received
-/// LSN, and the end of `pg_wal` does not move, so one scan per postmaster is enough.
+/// Scans `pg_wal` to find how much WAL a restarted replica has. PostgreSQL reports no received LSN until it has
+/// replayed everything in `pg_wal` and started its WAL receiver. The end of the WAL on disk does not move during that
+/// time, so one scan per postmaster is enough.
 actor UnreplayedWAL {
     private let directory: FilePath
     private let time: any TimeSource
@@ -32,7 +33,8 @@ actor UnreplayedWAL {
     }
 
     private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingValue<LSN> {
-        // Without the start time, a completed scan might belong to an earlier postmaster.
+        // Reuse the previous scan if it is for the same postmaster. If the postmaster's start time is unknown, reuse
+        // only a scan that is still running, because a completed scan might be for an earlier postmaster.
         if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.resolvedValue == nil {
             return scan.end
         }
@@ -63,7 +65,8 @@ actor UnreplayedWAL {
         return nil
     }
 
-    /// The receiver syncs each segment before it opens the next one, so only the last one can have a gap.
+    /// Returns the end of the last complete record on one timeline. Only the last segments need to be read: the WAL
+    /// receiver syncs each segment before it opens the next, so only the last segment can have a gap.
     private static func findEnd(in wal: WALDirectory, from position: LSN) -> LSN? {
         let first = wal.segment(of: position)
         var last = first

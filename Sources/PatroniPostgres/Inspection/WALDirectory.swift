@@ -8,8 +8,8 @@ import SystemPackage
 package struct WALDirectory: WALSource, Sendable {
     package let path: FilePath
     package let header: WALFileHeader
-    /// The server's timeline and its ancestors, newest first. The first segment of a timeline begins with a copy of its
-    /// parent's segment.
+    /// The server's timeline and its ancestors, newest first. Segment files are looked up in this order, because the
+    /// first segment of a timeline begins with a copy of its parent's segment.
     private let timelines: [Timeline]
 
     package init(_ path: FilePath, timelines: [Timeline]) throws(WALReadError) {

@@ -68,11 +68,12 @@ extension ActivitySample.Process {
             cpuTime: entry.cpuTime)
     }
 
-    /// A backend has the postmaster's command line until it has read the startup packet.
+    /// Whether the process is a backend whose client is still logging in. Until a backend has read the startup packet,
+    /// it still shows the postmaster's command line instead of a process title.
     fileprivate var isAuthenticating: Bool { !title.hasPrefix("postgres: ") || title.hasSuffix(" authentication") }
 
-    /// Whether a login is waiting for a lock. Other lock waits do not count, because sessions in a hung server queue
-    /// behind the hung lock holder.
+    /// Whether the process is a backend that is waiting for a lock during login. Lock waits of established sessions are
+    /// not evidence of activity, because in a hung server they queue behind the hung lock holder.
     fileprivate var isLoginWaitingForLock: Bool {
         title.hasSuffix(" startup waiting") || title.hasSuffix(" authentication waiting")
     }

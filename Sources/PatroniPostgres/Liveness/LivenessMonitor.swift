@@ -16,23 +16,25 @@ actor LivenessMonitor {
         var liveness = Liveness.noSign
     }
 
-    /// A limit that covers DNS and LDAP timeouts. If logins take longer and no session is working, the server is
-    /// effectively down.
+    /// How long after the first failed status query a login in progress still counts as evidence of activity. The limit
+    /// covers DNS and LDAP timeouts. If logins take longer and no session is working, the server is effectively down.
     private static let slowLoginLimit: Duration = .seconds(15)
-    /// How long evidence of activity stays current. This is less than the shortest timeout of the rule that kills a
-    /// primary.
+    /// How long evidence of server activity stays valid before it must be collected again. This is less than the
+    /// shortest timeout after which an unresponsive primary is killed.
     private static let evidenceLifetime: Duration = .seconds(4)
 
     private let time: any TimeSource
     private var outage: Outage?
-    /// The sample in progress. There is at most one, so that a hung volume blocks only one thread.
+    /// Resolves when the activity sample that is being taken is complete. Only one sample is taken at a time, so that a
+    /// hung volume blocks only one thread.
     private var sampling: PendingValue<Void>?
 
     init(time: any TimeSource) { self.time = time }
 
     func reset() { outage = nil }
 
-    /// Records a failure and starts a sample in the background, because the failed query has used up the caller's time.
+    /// Records a failed status query and starts an activity sample. The sample is taken in the background, because the
+    /// failed query has already used up the caller's time.
     func record(_ failure: StatusFailure, of postmaster: Postmaster) {
         if outage?.postmaster.pid != postmaster.pid {
             outage = Outage(postmaster: postmaster, began: time.now, failure: failure)
@@ -42,8 +44,8 @@ actor LivenessMonitor {
         startSample()
     }
 
-    /// Returns the most recent evidence of activity. Unless that is still current, this first runs `query` and takes a
-    /// new sample.
+    /// Returns the most recent evidence that the server is active. If that evidence is missing or outdated, this method
+    /// first runs the test query `query` and takes a new activity sample.
     func checkLiveness(
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
     ) async -> Liveness {

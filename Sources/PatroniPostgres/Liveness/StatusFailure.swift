@@ -1,11 +1,13 @@
-// Classifies a failed status query. The class determines which kinds of activity prove that the server is alive.
+// Classifies a failed status query. The kind of failure determines which server activity still proves that PostgreSQL
+// is alive.
 
 enum StatusFailure: Sendable, Hashable {
     /// A timeout, a lost connection or a lack of resources. The server might be hung or only busy.
     case noResponse
     /// The server cancelled the query after `lock_timeout`, so it is running.
     case lockTimeout
-    /// The server cannot flush WAL or read its own files. Only newly written WAL disproves this.
+    /// The server cannot flush WAL or read its own files. After this failure, only newly written WAL counts as evidence
+    /// that the server works.
     case storageFault
 
     init(_ error: SQLError) {

@@ -8,8 +8,8 @@ import SystemPackage
 enum ArchiveMethod: Sendable, Hashable {
     case off
     case command(String)
-    /// Archiving is on without an `archive_command`. It uses `archive_library`, which requires a running server, or is
-    /// not configured yet.
+    /// Archiving is on, but `archive_command` is empty. Either the server uses `archive_library`, which works only
+    /// while the server is running, or no archive is configured yet.
     case library
     /// The `postgres` binary did not report the settings.
     case unknown
@@ -40,8 +40,9 @@ package struct ConfiguredValues: Sendable {
         if case .command(let command) = await archiveMethod(by: deadline) { command } else { nil }
     }
 
-    /// Returns the lower-case names of all settings that this PostgreSQL supports, or an empty set on failure.
-    /// ``ServerConfiguration`` needs them because the built-in rules might not cover a newer or custom build.
+    /// Returns the lower-case names of all settings that the installed PostgreSQL supports, or an empty set on failure.
+    /// ``ServerConfiguration`` needs the names because its built-in validation rules might not cover a newer or custom
+    /// build.
     package static func supportedSettings(_ binaries: PostgresBinaries, by deadline: Moment) async -> Set<String> {
         let result = try? await binaries.run(
             .postgres, ["--describe-config"], output: .captured(limit: 1 << 20), by: deadline)

@@ -3,11 +3,15 @@
 import PatroniConfiguration
 
 package enum ExplicitSettings {
-    /// Returns the columns `name` and `value`, and requires a superuser. The controlled parameters are always included.
+    /// A query that returns the `name` and `value` of each explicitly set parameter. It requires a superuser. The
+    /// parameters that Patroni controls are always included.
     ///
-    /// `pg_settings` is not sufficient. It omits custom parameters, and it shows the session's value if the role or the database
-    /// overrides a parameter. For those the command line takes precedence, then the last entry in the files. The `tcp_`
-    /// parameters read as zero on a Unix socket. The text has no backslash, so `standard_conforming_strings` has no effect.
+    /// `pg_settings` alone is not sufficient: it omits custom parameters, and it shows the session's value if the role
+    /// or the database overrides a parameter. For such parameters, the query uses the value from the command line, or
+    /// otherwise the last entry in the configuration files.
+    ///
+    /// The `tcp_` parameters use `reset_val`, because they read as zero on a Unix socket. The SQL contains no
+    /// backslash, so it does not depend on `standard_conforming_strings`.
     package static let query = """
         SELECT DISTINCT ON (pg_catalog.lower(name)) name, value FROM (
           SELECT name, CASE WHEN name ~ '^tcp_' THEN reset_val ELSE pg_catalog.current_setting(name) END AS value,

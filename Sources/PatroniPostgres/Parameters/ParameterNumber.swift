@@ -2,7 +2,8 @@
 
 import PatroniConfiguration
 
-/// The unit of a setting whose value has no explicit unit: `kB`, `ms`, or a multiple such as `8kB`.
+/// The unit that PostgreSQL assumes for a setting if the value has no unit, for example `kB`, `ms` or a multiple such
+/// as `8kB`.
 struct BaseUnit: Sendable, Equatable {
     var multiple: Double
     var unit: ParameterUnit

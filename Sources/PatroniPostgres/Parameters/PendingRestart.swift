@@ -61,8 +61,8 @@ struct ParameterDifference: Sendable, Hashable {
         return names.sorted()
     }
 
-    /// Excludes recovery settings, which are compared separately, and `hot_standby`, which only the agent sets
-    /// (CFG-279).
+    /// Returns whether a setting takes part in the comparison. Recovery settings are compared separately, and
+    /// `hot_standby` is excluded because only the agent sets it (CFG-279).
     private static func isCompared(_ name: String) -> Bool {
         !ParameterRules.isRecoverySetting(name) && name.lowercased() != "hot_standby"
     }

@@ -41,8 +41,9 @@ enum RunningSettings {
             hasStandbySignal: await configuration.hasStandbySignal(), passfileContents: passfile)
     }
 
-    /// Returns the settings that a server which was found running took from its configuration files and command line
-    /// (HA-018). They are the baseline for the next comparison. Recovery settings are omitted.
+    /// Returns the settings that the running server took from its configuration files and command line, without the
+    /// recovery settings (HA-018). If the agent finds PostgreSQL already running, these values are the baseline for
+    /// detecting configuration changes.
     static func current(
         _ server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Parameters {
@@ -73,8 +74,8 @@ enum RunningSettings {
             let change = ParameterChange(
                 oldValue: row[1] ?? "",
                 newValue: new.map { ParameterNumber.formatted($0, type: row[3] ?? "", unit: row[2]) } ?? "?")
-            // PostgreSQL still reports a pending restart after a change was reverted by removing the setting from the
-            // file.
+            // Skip a setting whose value would not change. PostgreSQL still reports a pending restart after a change
+            // was reverted by removing the setting from the file.
             if change.oldValue != change.newValue { pending[name] = change }
         }
         return pending

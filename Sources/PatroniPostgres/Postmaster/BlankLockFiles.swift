@@ -8,7 +8,8 @@ struct BlankLockFiles: Sendable {
     var dataDirectory: FilePath
     var time: any TimeSource = SystemTime()
 
-    /// How long a file must stay blank. A starting server writes its lock file immediately after creating it.
+    /// How long a lock file must stay blank before it is removed. The wait protects a starting server, which fills its
+    /// lock file immediately after creating it.
     private static let settlingTime: Duration = .seconds(1)
 
     /// Returns the socket lock files in `directories`, which is a value of `unix_socket_directories`.
@@ -25,7 +26,7 @@ struct BlankLockFiles: Sendable {
         if blank.isEmpty { return [] }
         let settled = time.now + Self.settlingTime
         await time.sleep(until: settled)
-        // Cancellation shortens the sleep.
+        // Remove nothing if the task was cancelled, which ends the sleep early.
         guard time.now >= settled else { return [] }
         return await offPool { () -> [FilePath] in
             guard PidOwner.search(dataDirectory) == .noProcess else { return [] }

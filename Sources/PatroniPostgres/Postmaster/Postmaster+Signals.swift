@@ -46,8 +46,8 @@ extension Postmaster {
     /// Makes the server reload its configuration files.
     package func reload() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
 
-    /// Wakes the startup process. If a promotion request or a new upstream arrives at the wrong moment, the process can
-    /// miss it for `wal_retrieve_retry_interval` (5 s).
+    /// Wakes PostgreSQL's startup process with SIGHUP. Without this signal, the startup process can miss a promotion
+    /// request or a new upstream for as long as `wal_retrieve_retry_interval` (5 s).
     package func wakeStartupProcess() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
 
     /// Requests the promotion of a replica, like `pg_ctl promote --no-wait` (HA-317).
@@ -67,9 +67,9 @@ extension Postmaster {
             do throws(FileError) { try GroupAccess.createFile(path) } catch {
                 return .failure(PostmasterError(error.description))
             }
-            // Creating the file can take long if the disk is slow or the host is suspended, so the lease is checked
-            // again. If the server has already removed the file, it is promoting, and the caller validates that
-            // promotion.
+            // Check the lease again, because creating the file can take long if the disk is slow or the host is
+            // suspended. If the lease has expired but PostgreSQL has already removed the file, the promotion is under
+            // way, and the caller must validate it.
             if let refusal = refusal() { return unlink(path.string) == 0 ? .failure(refusal) : .success(()) }
             var failure = PostmasterError("PostgreSQL is not running")
             do throws(PatroniPlatform.Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
@@ -81,8 +81,8 @@ extension Postmaster {
         try result.get()
     }
 
-    /// Removes a `promote` file left by an agent that was killed before it signalled the server. Any signal from a
-    /// child could otherwise still promote the server.
+    /// Removes a `promote` file that is left over because the previous agent process was killed before it signalled the
+    /// postmaster. While the file exists, any signal from a child process could make the postmaster promote the server.
     func withdrawPromotion() async {
         let path = promoteFile
         _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path.string) }

@@ -4,10 +4,11 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 
-/// Any program of the same user can undo SIGSTOP. Therefore the suspended processes also lose the ability to write files: if one
-/// of them is resumed by another program, it cannot write WAL, and PostgreSQL crashes instead of making a commit durable.
+/// Suspending sends SIGSTOP and also blocks the processes from writing files, because any program of the same user can
+/// undo SIGSTOP. If another program resumes a process, that process cannot write WAL, and PostgreSQL crashes instead of
+/// making a commit durable.
 extension Postmaster {
-    /// Whether this agent or an earlier one has suspended the server.
+    /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
 
     /// Returns whether any process of the server is not suspended.
@@ -24,17 +25,18 @@ extension Postmaster {
         await signalChildren(SIGSTOP, before: nil, time)
         let process = process
         await offPool {
-            // Only suspended processes are blocked, because a process that is still in a system call might have a write
-            // that must not fail.
+            // Block file writes only for processes that have actually stopped. A process that is still in a system call
+            // might be performing a write that must not fail.
             let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
             for entry in entries where entry.isSuspended { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
         }
     }
 
-    /// Resumes all processes, the postmaster last. If `end` passes first, this suspends them again and returns false.
+    /// Resumes all processes of the server, the postmaster last. If the time `end` passes before that is complete, this
+    /// method suspends the processes again and returns false.
     package func resume(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
         if let end, time.now >= end { return false }
-        // The postmaster is unblocked first, so that no new child inherits the block.
+        // Allow the postmaster to write files first, so that no new child process inherits the write restriction.
         process.setFileWritesBlocked(false)
         await signalChildren(SIGCONT, before: end, time)
         if let end, time.now >= end {

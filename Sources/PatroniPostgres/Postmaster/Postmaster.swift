@@ -38,8 +38,8 @@ package struct PostmasterLaunch: Sendable {
     package var options: [(name: String, value: String)] = []
     /// The environment variables, which default to the agent's.
     package var environment = EnvironmentVariables.current
-    /// Whether the postmaster is reparented to PID 1, as with Patroni and pg_ctl. Sidecar containers rely on this to
-    /// find it. The exit status is then unavailable.
+    /// Whether the postmaster is reparented to PID 1, as with Patroni and pg_ctl. Sidecar containers rely on that to
+    /// find the postmaster. The agent cannot obtain the exit status of a reparented postmaster.
     var reparentsToInit = false
 
     var arguments: [String] {
@@ -68,9 +68,9 @@ package struct Postmaster: Sendable {
     package var pid: Int32 { process.pid }
     package var hasExited: Bool { process.hasExited }
 
-    /// Starts a postmaster in its own session and returns as soon as the process exists. It uses the agent's standard
-    /// output and error until its logging collector starts (HA-312). If `asPrimary` is true, this throws if the lease
-    /// has expired.
+    /// Starts a postmaster in its own session and returns as soon as the process exists. The postmaster uses the
+    /// agent's standard output and error until its logging collector starts (HA-312). If `asPrimary` is true and the
+    /// leader's lease has expired, this method throws instead.
     package static func start(
         _ launch: PostmasterLaunch, asPrimary: Bool = false, binaries: PostgresBinaries,
         time: any TimeSource = SystemTime()
@@ -101,12 +101,12 @@ package struct Postmaster: Sendable {
         return Postmaster(dataDirectory: launch.dataDirectory, process: process, time: time)
     }
 
-    /// Returns the environment variables that let PostgreSQL start although the PID in a stale postmaster.pid exists,
-    /// as an unrelated process or a zombie. This call blocks.
+    /// Returns the environment variables that let PostgreSQL start if the PID in a stale postmaster.pid now belongs to
+    /// an unrelated process or a zombie. This call blocks.
     ///
     /// Removing the file would race with concurrent starts, so `PG_GRANDPARENT_PID` makes PostgreSQL ignore the PID
-    /// instead. It is never set for a process that is or might be running in the data directory, so PostgreSQL's own
-    /// lock still applies to those.
+    /// instead. The variable is never set to a process that is or might be running in the data directory, so
+    /// PostgreSQL's lock file still prevents a second server there.
     static func stalePIDEnvironment(in dataDirectory: FilePath, programName: String) -> [String: String] {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]

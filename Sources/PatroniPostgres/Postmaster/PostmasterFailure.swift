@@ -4,20 +4,23 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Diagnoses a failed start.
+/// Diagnoses a failed start of PostgreSQL.
 ///
-/// The postmaster writes directly to the agent's standard error. It can outlive the agent, so its output is not
-/// captured through a pipe. Errors about settings, files and libraries are reproduced with `postgres -C`, which starts
-/// no server. Later errors are read from the logging collector's file.
+/// The agent does not capture the postmaster's output through a pipe, because the postmaster can outlive the agent. The
+/// postmaster writes directly to the agent's standard error instead. Errors about settings, files and libraries are
+/// therefore reproduced with `postgres -C`, which starts no server. Later errors are read from the logging collector's
+/// file.
 struct PostmasterFailure: Sendable {
     let launch: PostmasterLaunch
     let binaries: PostgresBinaries
     /// The major version.
     let version: Int
-    /// The result of ``logListStamp(in:)`` before the start, or nil if the server is known to have started its logging
-    /// collector.
+    /// The file stamp of `current_logfiles` from before the start, which shows whether a new logging collector has
+    /// started since then. It is nil if the server is known to have started its logging collector. See
+    /// ``logListStamp(in:)``.
     let previousLogList: FileStamp?
-    /// The postmaster's output if there is no logging collector. It is readable only if it is a regular file.
+    /// The path of the agent's standard error, to which the postmaster writes if there is no logging collector. It can
+    /// be read back only if it is a regular file.
     var standardErrorPath: FilePath = "/proc/self/fd/2"
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.

@@ -10,8 +10,8 @@ package enum PostmasterSearch: Sendable {
     case found(Postmaster)
     /// No server in the directory accepts connections.
     case stopped
-    /// A server might be running, so it must not be treated as stopped. The value explains why this could not be
-    /// determined.
+    /// A server might be running, so it must not be treated as stopped. The associated value explains why the search
+    /// was inconclusive.
     case inconclusive(String)
 }
 
@@ -21,7 +21,8 @@ extension Postmaster {
         dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> PostmasterSearch {
         let timeoutMessage = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
-        // Without this check, a fast result could win the race against an expired deadline.
+        // Give up if the deadline has already passed. Otherwise the outcome would depend on a race between a fast
+        // search and the timeout.
         guard time.now < deadline else { return .inconclusive(timeoutMessage) }
         let name = binaries.serverBinaryName
         // Half of the time is reserved for searching the process table, which works even if the disk has failed.
@@ -48,8 +49,8 @@ package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
     /// No process has the PID, or only a zombie does.
     case noProcess
-    /// An unrelated process has reused the PID. `listensDifferently` is true if it has a different working directory, which
-    /// proves that it is not a server of this data directory.
+    /// An unrelated process has reused the PID. `isElsewhere` is true if that process has a different working
+    /// directory, which proves that it is not a server of this data directory.
     case unrelated(isElsewhere: Bool)
     case inconclusive(String)
 
@@ -63,7 +64,8 @@ package enum PidOwner: Sendable, Hashable {
             let words = ProcessTable.commandLine(of: pid)
             let workingDirectory = ProcessTable.workingDirectory(of: pid)
             if workingDirectory == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
-            // The postmaster runs as the owner of the data directory, so the agent must be able to signal it.
+            // A process whose directory is hidden can be this server's postmaster only if the agent is allowed to
+            // signal it, because the postmaster runs as the owner of the data directory.
             if workingDirectory == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
         return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") } ?? .noProcess
@@ -129,8 +131,8 @@ extension PostmasterFile {
         ProcessTable.children(of: pid).contains { PidOwner.isServerChild($0.pid) }
     }
 
-    /// Returns how many seconds after the recorded start time the process started. More than a few seconds means a
-    /// different process.
+    /// Returns the number of seconds between the start time in postmaster.pid and the actual start of the process. If
+    /// the process started more than a few seconds later, it is not the postmaster that wrote the file.
     private func startDelay(of entry: ProcessEntry) -> Int64? {
         guard let startTime, let started = ProcessTable.startTime(of: entry) else { return nil }
         return started.secondsSince1970 - startTime

@@ -65,7 +65,8 @@ extension Postmaster {
         let children = await children()
         let pid = pid
         let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isSuspended == true }
-        // The postmaster eventually kills a suspended session, but a suspended background process blocks the shutdown.
+        // Only suspended background processes count as frozen, because they block the shutdown. The postmaster
+        // eventually kills a suspended client session.
         let server = children.filter { !$0.isClientBackend && !$0.isWALSender }
         return StopSupervision.ProcessSnapshot(
             control: control, clientCount: children.count(where: \.isClientBackend),
@@ -97,8 +98,9 @@ extension Postmaster {
         }
     }
 
-    /// Terminates the orphans of a killed postmaster, which prevent a new start while they are attached to the shared
-    /// memory. Returns true if none remain. Nothing is terminated while a postmaster is running.
+    /// Terminates the child processes that a killed postmaster has left behind. They prevent a new start for as long as
+    /// they are attached to the shared memory. Returns true if none remain. Nothing is terminated while a postmaster is
+    /// running.
     static func terminateOrphans(
         dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
@@ -135,13 +137,14 @@ extension Postmaster {
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 
-    /// Excludes other users' processes, whose working directories are also hidden. They belong to other servers and
-    /// cannot be signalled.
+    /// Returns whether the agent is allowed to signal the process. This check excludes the processes of other users,
+    /// which belong to other servers but whose working directories are also hidden.
     private static func canSignal(_ pid: Int32) -> Bool { Glibc.kill(pid, 0) == 0 }
 
-    /// Returns whether a process with a hidden working directory has lost its postmaster. A postmaster's working
-    /// directory would also be hidden, but that of a process that adopts orphans is not. An orphan can be terminated
-    /// regardless of which server it belonged to.
+    /// Returns whether a PostgreSQL process whose working directory is hidden has lost its postmaster. The parent is
+    /// not a postmaster if it is PID 1, is this agent or has a visible working directory, because the postmaster's
+    /// working directory would also be hidden. An orphan is safe to terminate regardless of which server it belonged
+    /// to.
     private static func isOrphaned(_ entry: ProcessEntry) -> Bool {
         entry.parent == 1 || entry.parent == SystemInfo.processID
             || ProcessTable.workingDirectory(of: entry.parent) != nil

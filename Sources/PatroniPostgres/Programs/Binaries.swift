@@ -1,4 +1,5 @@
-// Runs PostgreSQL binaries and operator scripts with limits on time and output, and kills their descendants with them.
+// Runs PostgreSQL binaries and operator scripts with limits on time and output. If a program is killed, its descendants
+// are killed too.
 
 import PatroniPlatform
 import PatroniSupport
@@ -22,8 +23,8 @@ package struct PostgresBinaries: Sendable, Hashable {
     package var binDirectory: FilePath
     /// Custom binary names from `bin_name`, such as `pg_ctl15` for `pg_ctl`.
     package var programNames: [String: String]
-    /// Arguments that precede every command, such as `setpriv …`. Tests need them because they run as root, which
-    /// PostgreSQL does not allow.
+    /// Arguments that precede every command, such as `setpriv …`. Tests use them to switch to another user, because
+    /// tests run as root and PostgreSQL refuses to run as root.
     package var commandPrefix: [String] = []
     /// The output mode for runs that do not specify one.
     var defaultOutput: ProgramOutput = .captured
@@ -56,7 +57,8 @@ package struct PostgresBinaries: Sendable, Hashable {
             path(program), arguments, environment: environment, input: input, output: output, by: deadline)
     }
 
-    /// Runs any program as a ``ProgramRun``, with `prefix` and the default output mode.
+    /// Runs any executable as a ``ProgramRun``. The command is preceded by `commandPrefix`, and the default output mode
+    /// applies if `output` is nil.
     package func run(
         _ executable: String, _ arguments: [String], environment: [String: String] = [:], input: String? = nil,
         output: ProgramOutput? = nil, by deadline: Moment

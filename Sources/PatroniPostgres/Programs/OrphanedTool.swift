@@ -5,9 +5,11 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A tool left behind by a killed agent, which it outlives because it runs in its own session. The new agent waits for
-/// it to exit. Starting PostgreSQL on files that are being written would corrupt them, and terminating a base backup
-/// would leave partial data that only an operator may discard.
+/// A tool (pg_basebackup, pg_rewind or initdb) that is still running after its agent was killed. It survives because it
+/// has its own session.
+///
+/// The restarted agent waits for the tool to exit. Starting PostgreSQL on files that are being written would corrupt
+/// them, and terminating a base backup would leave partial data that only an operator is allowed to discard.
 struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
     var name: String
     var pid: Int32
@@ -16,7 +18,8 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
         "\(name) (pid \(pid)) of an agent that is gone still works on the data directory; waiting for its end"
     }
 
-    /// Returns such a tool, or nil if there is none. Call this only before this agent has started one itself.
+    /// Returns a pg_basebackup, pg_rewind or initdb process that is working on the data directory, or nil if there is
+    /// none. Call this only before the current agent process has started any of these tools.
     static func find(
         workingOn dataDirectory: FilePath, _ binaries: PostgresBinaries, by deadline: Moment
     ) async -> OrphanedTool? {

@@ -18,8 +18,8 @@ package enum HistoryFile {
         return (TimelineHistory(historyFile: text), path)
     }
 
-    /// Returns the newest timeline that has a history file and was not skipped. A starting server follows it. This call
-    /// blocks.
+    /// Returns the newest timeline that has a history file, which is the timeline that a starting server follows.
+    /// Placeholder files for skipped timeline IDs are ignored. This call blocks.
     package static func newest(in wal: FilePath) -> (timeline: Timeline, history: TimelineHistory)? {
         for timeline in timelines(in: wal).sorted(by: >) {
             guard let found = read(timeline, in: wal) else { return nil }

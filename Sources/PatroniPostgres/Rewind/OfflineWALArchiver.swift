@@ -33,9 +33,10 @@ struct OfflineWALArchiver: Sendable {
         logger.warning("\(pending.count) files wait for the archive and stay where they are: \(reason)")
     }
 
-    /// Runs the archive command for every file marked `.ready` and marks it `.done`. These can be the only copies,
-    /// because the new primary might have recycled the segments. Failures are only logged. After a timeout the
-    /// remaining files are skipped, because the server must rejoin even without the archive.
+    /// Runs the archive command for every WAL file marked `.ready`, and then marks the file `.done`. The local files
+    /// can be the only copies, because the new primary might have recycled the segments. Failures are only logged.
+    /// After a timeout, the remaining files are skipped, because the server must rejoin the cluster even if the archive
+    /// is unavailable.
     func archiveReady(_ command: String, by deadline: Moment) async {
         let pending = await pendingFiles()
         for (index, file) in pending.enumerated() {
@@ -130,9 +131,9 @@ struct OfflineWALArchiver: Sendable {
         }
     }
 
-    /// Clears `archive_status`, so that crash recovery does not archive WAL that might be discarded. PostgreSQL
-    /// re-creates the status files of retained segments. It does not re-create those of history files, so they are
-    /// kept.
+    /// Removes the status files from `archive_status`, so that crash recovery does not archive WAL that might be
+    /// discarded. PostgreSQL re-creates the status files of the segments that it retains. The status files of timeline
+    /// history files are kept, because PostgreSQL does not re-create them.
     func clearArchiveStatus() async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in

@@ -8,9 +8,11 @@ import PatroniSupport
 import SystemPackage
 
 extension Rewind {
-    /// Removes the files of a newer timeline that is not the leader's, even if it has the same ID. A starting server
-    /// would follow the newest timeline in `pg_wal` regardless of its control data. pg_rewind takes no action in this
-    /// case, because that WAL was never replayed.
+    /// Removes the WAL and history files of a newer timeline that the server received but did not replay, if that
+    /// timeline is not the leader's. It can differ from the leader's timeline even if the timeline IDs are equal.
+    ///
+    /// The files must be removed because a starting server follows the newest timeline in `pg_wal`, regardless of its
+    /// control data. pg_rewind does not remove them, because that WAL was never replayed.
     func removeForeignWAL(
         after local: LocalWALEnd, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
         by deadline: Moment

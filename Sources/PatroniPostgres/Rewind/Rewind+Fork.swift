@@ -66,7 +66,8 @@ extension Rewind {
                     minimumEnd: reached)
             )
         }
-        // The fork point does not depend on how much WAL either server has, so both ends are unbounded.
+        // Treat the WAL of both servers as endless, because the point of divergence does not depend on how much WAL
+        // either server has.
         let unbounded = LocalWALEnd.standby(own, replayed: LSN(.max))
         guard
             let common = DivergenceCheck.lastCommonRange(
@@ -74,7 +75,8 @@ extension Rewind {
                 leaderEnd: LSN(.max))
         else { return .unknown("the histories have nothing in common") }
         if common.end != LSN(.max) { return at(common.timeline, common.end) }
-        // Two promotions might have chosen the same timeline ID, so the WAL contents are compared.
+        // The history files show no divergence. Compare the WAL contents as well, because two independent promotions
+        // might have chosen the same timeline ID.
         let part = TimelineRange(
             timeline: common.timeline, begin: common.begin, end: min(max(reached, common.begin), identity.lsn))
         guard part.begin > .zero, part.begin < part.end else { return .none }

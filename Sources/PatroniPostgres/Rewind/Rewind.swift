@@ -35,8 +35,8 @@ package struct Rewind: Sendable {
 
     // MARK: Divergence detection
 
-    /// Compares the local history with the leader's (HA-236, HA-237). The verdict is never `same` unless the leader was
-    /// queried. If `isStopped` is true, WAL that was received but not replayed is also checked.
+    /// Compares the local timeline history with the leader's (HA-236, HA-237). The verdict is `notDiverged` only if the
+    /// leader could be queried. If `isStopped` is true, WAL that was received but not replayed is also checked.
     func checkDivergence(
         _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
@@ -60,8 +60,8 @@ package struct Rewind: Sendable {
                     logger.info("primary: history=\(text)")
                     history = TimelineHistory(historyFile: text)
                 } catch {
-                    // The history file might have been removed. If this server also has that timeline, comparing IDs is
-                    // sufficient.
+                    // The leader's history file might have been removed. That is tolerated if the local server has also
+                    // reached the leader's timeline, because comparing timeline IDs is then sufficient.
                     guard case .server = error, identity.timeline <= local.timeline else { throw error }
                     logger.warning("the leader has no history of timeline \(identity.timeline): \(error)")
                 }
@@ -93,8 +93,9 @@ package struct Rewind: Sendable {
         return DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: switchpoint)
     }
 
-    /// Returns an error message unless the leader has the same system identifier. A different cluster appears
-    /// completely diverged, but that must not cause data loss, because `standby_cluster` might name the wrong server.
+    /// Returns an error message unless the leader has the same system identifier as the local server. A different
+    /// cluster would appear completely diverged. That must not cause the local data to be discarded, because
+    /// `standby_cluster` might simply name the wrong server.
     private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
         let problem: String
         do throws(ControlDataError) {
@@ -107,8 +108,8 @@ package struct Rewind: Sendable {
         return problem
     }
 
-    /// Compares WAL contents with the leader's, because equal timeline IDs do not prove an equal history. If the WAL
-    /// cannot be read, the result is unknown and only the IDs are used.
+    /// Compares the local WAL with the leader's byte by byte, because equal timeline IDs do not prove an equal history.
+    /// If the WAL cannot be read, the result is unknown, and the caller relies on the timeline IDs alone.
     func compareWAL(
         of part: TimelineRange, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
     ) async -> WALComparison {
@@ -124,9 +125,9 @@ package struct Rewind: Sendable {
         } catch { return .unknown("\(error)") }
     }
 
-    /// Returns the reason why the leader cannot serve as the source, or nil if it is a reachable primary. If
-    /// `mayRefuse` is true, a rejected login is tolerated, because the replication connection provides enough
-    /// information.
+    /// Returns the reason why the leader cannot serve as the source for pg_rewind, or nil if it is a reachable primary.
+    /// If `mayRefuse` is true, a rejected login is not a problem, because the caller can get enough information from
+    /// the replication connection.
     private func sourceProblem(
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
@@ -167,8 +168,8 @@ package struct Rewind: Sendable {
         options["config_file"] = server.files.configuration.string
         options["archive_mode"] = "on"
         options["archive_command"] = "false"
-        // The end-of-recovery checkpoint would otherwise recycle WAL that pg_rewind and the lost transaction analysis
-        // need.
+        // Keep all WAL. Otherwise the end-of-recovery checkpoint would recycle segments that pg_rewind and the analysis
+        // of lost transactions need.
         options["wal_keep_size"] = "1048576"
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
@@ -183,7 +184,8 @@ package struct Rewind: Sendable {
         } catch { return error.description }
     }
 
-    /// Returns the options of the previous start, because recovery refuses to run with lower limits.
+    /// Returns the command-line options of the previous server start, from `postmaster.opts`. Recovery needs them,
+    /// because it refuses to run with lower limits such as `max_connections`.
     private func previousStartOptions() async -> [String: String] {
         let path = server.files.dataDirectory.appending("postmaster.opts")
         let text = await offPool { () -> String in (try? FileReading.text(path)) ?? "" }
@@ -201,9 +203,10 @@ package struct Rewind: Sendable {
 
     // MARK: rewinding
 
-    /// Ensures that a remote primary has completed a checkpoint since its promotion, which it does not publish. A
-    /// superuser runs one, and other users only check for one (HA-239, HA-229). Returns an error message, or nil if the
-    /// rewind can start.
+    /// Ensures that the remote primary of a standby cluster has completed a checkpoint since its promotion. Unlike a
+    /// member, a remote primary does not publish this in the DCS. If the agent connects as a superuser, it runs a
+    /// checkpoint. Otherwise it only checks for one (HA-239, HA-229). Returns an error message, or nil if the rewind
+    /// can start.
     func ensureCheckpoint(on remote: ServerAddress) async -> String? {
         let isSuperuser = server.settings.rewind == nil
         do throws(SQLError) {
@@ -226,15 +229,15 @@ package struct Rewind: Sendable {
         """
 
     /// Rewinds the stopped server to `leader`, whose control data must already reflect its promotion (HA-239, HA-240).
-    /// The rewind copies the source's configuration files, so apply the configuration before the next start. `keep` is
-    /// called before anything is overwritten.
+    /// The rewind copies the leader's configuration files, so write the local configuration again before the next
+    /// start. `keep` is called before anything is overwritten, so that the caller can preserve the diverged WAL.
     func run(
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
     ) async -> RewindOutcome {
         await archivePendingWAL(by: deadline)
         if let problem = await sourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
-        // pg_rewind would run crash recovery itself, but fails on a crashed replica, because single-user mode does not
-        // support standby mode (HA-243).
+        // Run crash recovery first if the server was not shut down cleanly. pg_rewind would do that itself, but it
+        // fails on a crashed replica, because single-user mode does not support standby mode (HA-243).
         if (try? await controlDataReader.read(by: queryDeadline))?.state.isUnclean == true,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
@@ -247,7 +250,8 @@ package struct Rewind: Sendable {
         environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
         logger.info("running pg_rewind from \(Redaction.redactText(text))")
-        // Without `restore_command`, pg_rewind might fail permanently, so the lookup has a long timeout for busy hosts.
+        // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
+        // pg_rewind might fail permanently.
         let restore = await values.value("restore_command", by: time.now + .seconds(60)) ?? ""
         let failure: String
         var wasKilled = false
@@ -264,8 +268,9 @@ package struct Rewind: Sendable {
             if case .cancelled = error { return .cancelled }
             failure = error.description
         }
-        // A kill by an operator or the OOM killer does not show that the data is unusable. The server must not start on
-        // a partially rewound directory, so pg_rewind has to run again.
+        // If pg_rewind was killed by an operator or the OOM killer, the failure is not final, because it does not show
+        // that the data is unusable. pg_rewind has to run again, because the server must not start on a partially
+        // rewound directory.
         if wasKilled {
             logger.warning("pg_rewind was killed")
         } else if await sourceProblem(with: leader, by: queryDeadline) == nil {
@@ -289,8 +294,8 @@ package struct Rewind: Sendable {
         .configurationError(by: queryDeadline)
     }
 
-    /// Returns whether pg_rewind did nothing because both control files show the same timeline, which is all that it
-    /// compares.
+    /// Returns whether pg_rewind's output reports that it did nothing because both servers are on the same timeline.
+    /// pg_rewind decides this from the timeline IDs in the control files alone.
     static func reportsSameTimeline(_ output: String) -> Bool {
         output.contains("source and target cluster are on the same timeline")
     }
@@ -307,9 +312,9 @@ package struct Rewind: Sendable {
         return .failed("pg_rewind can't tell our timeline from the leader's: it has the same number", isFinal: true)
     }
 
-    /// Writes a WAL record on the source. A rewound server must recover up to the source's insert LSN, which after a
-    /// segment switch lies past a page header that is not yet written. Without another record, the server would never
-    /// accept connections.
+    /// Writes a WAL record on the source server, so that the rewound server can finish recovery. A rewound server must
+    /// recover up to the source's insert LSN. After a segment switch, that LSN lies past a page header that is not
+    /// written until the next record. Without a new record, the rewound server would never accept connections.
     private func advanceSourceWAL(_ source: ConnectionString) async {
         var source = source
         source["options"] = "-c synchronous_commit=off"

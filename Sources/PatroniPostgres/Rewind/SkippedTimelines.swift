@@ -4,19 +4,20 @@ import PatroniClusterModel
 import PatroniPlatform
 import SystemPackage
 
-/// Writes placeholder history files. A promotion takes the first timeline ID that has no history file, so an ID is
-/// skipped by writing such a file. No server can follow its history, which leaves the current timeline before the first
-/// record.
+/// Writes placeholder history files. A promotion takes the first timeline ID that has no history file, so writing a
+/// placeholder makes PostgreSQL skip that ID. No server can follow a placeholder's timeline, because it branches off
+/// before the first WAL record.
 ///
-/// The file is kept, because replicas on older timelines request every history file up to the primary's, and a restore
-/// fetches them in order. ``TimelineHistoryArchiver`` archives it after the new timeline's own history file.
+/// A placeholder is kept after the promotion, because replicas on older timelines request every history file up to the
+/// primary's timeline, and a restore fetches the files in order. ``TimelineHistoryArchiver`` archives the placeholder
+/// after the history file of the new timeline.
 enum SkippedTimelines {
     private static let reason = "given to another promotion"
 
     static func isPlaceholder(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == reason }
 
-    /// Writes the placeholders. Call this immediately before the promotion, because a starting replica would try to
-    /// follow their timeline. This call blocks.
+    /// Writes a placeholder history file for each of `timelines`. Call this only immediately before the promotion,
+    /// because a replica that starts with these files would try to follow a placeholder's timeline. This call blocks.
     static func write(
         _ timelines: [Timeline], leaving own: Timeline, in wal: FilePath
     ) throws(FileError) {

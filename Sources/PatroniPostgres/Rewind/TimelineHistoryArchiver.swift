@@ -26,16 +26,19 @@ package enum HistoryArchiveStatus: String, Sendable {
     }
 }
 
-/// Fills the gaps in the archive's sequence of history files. A restore to the latest timeline fetches history files in
-/// order and stops at the first missing one, so the archive needs those of the timelines that a promotion skipped
-/// (``SkippedTimelines``). They are archived after the new timeline's own file, highest first, because a replica that
-/// found one of them as the newest would refuse to start. The file of the preceding timeline is also checked, because
+/// Archives the timeline history files that are missing from the WAL archive.
+///
+/// A restore to the latest timeline fetches history files in order and stops at the first missing one. The archive
+/// therefore needs the history files of the timelines that a promotion skipped (``SkippedTimelines``). These files are
+/// archived after the new timeline's history file, highest timeline first, because a replica would refuse to start if a
+/// skipped timeline were the newest in the archive. The history file of the preceding timeline is also checked, because
 /// its primary might have died before archiving it.
 ///
-/// The server's archiver does the work, so any kind of archive is supported. It must not be given a file that is
-/// already archived, because most archives refuse to overwrite and the archiver would retry indefinitely.
+/// PostgreSQL's archiver process does the archiving, so any kind of archive is supported. The archiver must not be
+/// given a file that is already archived, because most archives refuse to overwrite files and the archiver would retry
+/// indefinitely.
 struct TimelineHistoryArchiver: Sendable {
-    /// The archiver of the running primary.
+    /// Callbacks for interacting with the archiver process of the running primary.
     struct Archiver: Sendable {
         /// Wakes the archiver, which otherwise checks for work only once a minute.
         var wake: @Sendable () async -> Void
@@ -66,10 +69,11 @@ struct TimelineHistoryArchiver: Sendable {
         self.time = time
     }
 
-    /// The number of attempts. A temporary outage of the archive is indistinguishable from a rejected file.
+    /// The maximum number of attempts to archive the missing history files. Several attempts are needed, because a
+    /// temporary outage of the archive is indistinguishable from a rejected file.
     var maximumAttempts = 6
     private static let retryDelay: Duration = .seconds(600)
-    /// How long the archiver may fail on a file before the request is withdrawn.
+    /// How long the archiver is allowed to keep failing on a history file before the file's `.ready` status is removed.
     var failureTimeout: Duration = .seconds(10)
 
     /// Runs until the archive is complete, the server has exited or the task is cancelled. `own` is the primary's
@@ -95,8 +99,8 @@ struct TimelineHistoryArchiver: Sendable {
             }
         }
         if older.isEmpty { return true }
-        // A failed lookup proves that a file is missing only if the primary's own history file, which is archived, can
-        // be fetched.
+        // Test `restore_command` by fetching the history file of the current timeline, which is known to be archived.
+        // Only if that works does a failed fetch prove that another file is missing.
         let canQueryArchive = await isInArchive(own) == true
         var hasPredecessor = false
         for (timeline, isLeftOut, mark) in older where isLeftOut || canQueryArchive && !hasPredecessor {
@@ -105,8 +109,8 @@ struct TimelineHistoryArchiver: Sendable {
             case true?:
                 if !isLeftOut { hasPredecessor = true }
                 continue
-            // A file without an archive status was written for this promotion and has never been submitted to the
-            // archiver.
+            // The archive cannot be queried. Submit only the history file of a skipped timeline that is not marked
+            // `.done`, because such a file was written for this promotion and has not been archived yet.
             case nil where mark == .done || !isLeftOut: continue
             case false?, nil: break
             }
@@ -127,7 +131,7 @@ struct TimelineHistoryArchiver: Sendable {
 
     private func fileName(_ timeline: Timeline) -> String { HistoryFile.path(of: timeline, in: "").fileName }
 
-    // MARK: the archiver
+    // MARK: Submitting files to the archiver
 
     private enum Outcome { case archived, refused, stopped }
 
@@ -152,8 +156,8 @@ struct TimelineHistoryArchiver: Sendable {
         return outcome
     }
 
-    /// Waits for the archiver. The outcome is also `stopped` if the file has no archive status because archiving is
-    /// off.
+    /// Waits until the archiver has archived the timeline's history file. The outcome is `stopped` if the task was
+    /// cancelled or the server has exited, and also if the file has no archive status because archiving is off.
     private func waitUntilArchived(_ timeline: Timeline, mayRefuse: Bool = false) async -> Outcome {
         let status = files.archiveStatus
         var pause = Duration.milliseconds(100)
@@ -176,12 +180,12 @@ struct TimelineHistoryArchiver: Sendable {
         return .stopped
     }
 
-    // MARK: the archive
+    // MARK: Querying the archive
 
     private static let restoreTimeout: Duration = .seconds(30)
 
-    /// Returns whether the archive has the file, or nil if that is unknown. `restore_command` fails for a missing file
-    /// and for many other reasons.
+    /// Returns whether the archive has the timeline's history file, or nil if that cannot be determined. A result of
+    /// false is not proof, because `restore_command` also fails for many reasons other than a missing file.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
         let copy = files.walDirectory.appending("patroni.history")

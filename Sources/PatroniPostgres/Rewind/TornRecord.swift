@@ -8,9 +8,11 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the
-/// first part of that record behind. The new timeline begins where the record begins. A replica that has the first part
-/// requests the rest from the next segment, and waits until the new leader has reached that segment. pg_rewind detects
+/// The first part of a WAL record that a failed primary never completed. This happens if the primary fails while it
+/// writes a record across a segment boundary, typically on a full volume.
+///
+/// The new timeline begins where that record begins. A replica that has the first part requests the rest from the next
+/// segment, and so it waits until the new leader has reached that segment. pg_rewind does not help, because it detects
 /// no divergence.
 struct TornRecord: Sendable, Hashable {
     var timeline: Timeline
@@ -19,8 +21,9 @@ struct TornRecord: Sendable, Hashable {
 
     private static let pageSize: UInt64 = 8192
 
-    /// Returns nil unless `standby` has replayed exactly up to the switch point and is requesting WAL beyond the
-    /// leader's current LSN.
+    /// Returns the incomplete record that blocks the replica `standby`, or nil if there is none. A replica is blocked
+    /// if it has replayed exactly up to the timeline switch point and is requesting WAL beyond the leader's current
+    /// LSN.
     static func find(
         on standby: RunningServer, segmentSize: UInt64, leader: ConnectionString, by deadline: Moment,
         time: any TimeSource = SystemTime()

@@ -48,8 +48,9 @@ struct WALComparator {
         SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes
         """
 
-    /// Compares samples of `part` on both servers. `ours` and `theirs` are later timelines under whose names the local
-    /// server and the leader might have a copy of the same segment.
+    /// Compares samples of the WAL in `part` on the local server and the leader. `ours` and `theirs` list the later
+    /// timelines of the local server and the leader. A segment is also looked up under those timeline IDs, because a
+    /// new timeline starts with a copy of its parent's last segment.
     func compare(
         _ part: TimelineRange, ours: [Timeline], theirs: [Timeline], by deadline: Moment
     ) async -> WALComparison {

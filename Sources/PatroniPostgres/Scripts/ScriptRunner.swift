@@ -15,7 +15,8 @@ actor ScriptRunner: RoleCallbacks {
     private let logger: Logger
     private var settings: PostgresSettings
     private var callbackTask: Task<Void, Never>?
-    /// The `on_reload` callback. It neither terminates other callbacks nor is terminated by them (HA-306, HA-406).
+    /// The running `on_reload` callback. It is tracked separately, because it neither terminates other callbacks nor is
+    /// terminated by them (HA-306, HA-406).
     private var reloadCallbackTask: Task<Void, Never>?
 
     init(scope: String, _ settings: PostgresSettings, time: any TimeSource, logger: Logger) {

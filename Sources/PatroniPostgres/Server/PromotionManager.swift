@@ -83,7 +83,8 @@ final class PromotionManager {
 
     /// Brings the marker in line with the observed `status`. Returns whether the server might still act on a promotion request.
     func updatePendingRequest(for status: ServerStatus, by deadline: Moment) async -> Bool {
-        // A base backup can contain the marker of its source, so it is always removed from a stopped server's directory.
+        // Always remove the marker file if the server is stopped, because a base backup can contain the marker file of
+        // its source server.
         if status == .stopped || status.isPrimary && hasMarker != false {
             await removeMarker(by: deadline)
         } else if hasMarker == nil {

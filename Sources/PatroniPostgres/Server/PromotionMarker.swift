@@ -1,10 +1,11 @@
-// Records a promotion request in the data directory, so that the next agent finds it.
+// Records a promotion request in the data directory, so that the agent still finds the request after a restart.
 
 import SystemPackage
 
-/// A marker file that exists from before a promotion request until the server has been observed as a primary or as
-/// stopped. PostgreSQL removes its own `promote` file when it accepts the request, which can be long before it becomes
-/// a primary. The marker needs no fsync, because a request does not survive the postmaster.
+/// A marker file that shows that a promotion is pending. It is created before the promotion is requested, and removed
+/// when PostgreSQL is observed to be a primary or to be stopped. PostgreSQL's own `promote` file cannot serve this
+/// purpose, because PostgreSQL removes it as soon as it accepts the request, which can be long before it becomes a
+/// primary. The marker needs no fsync, because a request ends when the postmaster exits.
 enum PromotionMarker {
     static func path(in dataDirectory: FilePath) -> FilePath { dataDirectory.appending("patroni.promoting") }
 }

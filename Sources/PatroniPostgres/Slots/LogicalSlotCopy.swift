@@ -58,7 +58,8 @@ struct LogicalSlotCopy: Sendable, Hashable {
         return found
     }
 
-    /// Returns the named slots on `leader` that need no WAL before `oldest`, so that a copy of them can be advanced.
+    /// Returns those of the named slots on `leader` whose `restart_lsn` is not before `oldest`, the start of the
+    /// replica's WAL. Only such a slot can be advanced after it is copied to the replica.
     static func usableSlots(
         _ names: [String], withWALFrom oldest: LSN, on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource

@@ -7,8 +7,9 @@ import PatroniPlatform
 import PatroniSupport
 
 extension SlotReconciler {
-    /// Drops the named slots that the leader also has, and returns their names. Synchronization replaces them within
-    /// seconds. A slot that only this server has is kept, because it might be the last copy and blocks nothing.
+    /// Drops each of the named slots if the leader has a failover slot of the same name, and returns the dropped names.
+    /// PostgreSQL's slot synchronization re-creates them within seconds. A slot that only this server has is kept,
+    /// because it might be the last copy and does not block the synchronization.
     static func dropStaleFailoverSlots(
         _ names: [String], resyncedFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
         by deadline: Moment, time: any TimeSource = SystemTime()

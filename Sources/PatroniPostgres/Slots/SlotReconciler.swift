@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The result of one reconciliation pass.
+/// The result of one pass of reconciling the server's replication slots with the desired slots.
 struct SlotReconciliationResult: Sendable, Hashable {
     var performedActions: [SlotAction] = []
     /// Error messages for the agent's log. The next pass retries the failed actions.
@@ -50,9 +50,9 @@ extension SlotReconciliationResult {
 }
 
 enum SlotReconciler {
-    /// Lists the slots. It returns at least one row, because it also reports whether the server is in recovery.
-    /// Temporary slots are omitted (HA-283). So are the failover slots that PostgreSQL 17 synchronizes itself, except
-    /// for unsynchronized ones on a replica.
+    /// A query that lists the replication slots and reports whether the server is in recovery. It returns one row even
+    /// if there are no slots. Temporary slots are omitted (HA-283). Failover slots are also omitted, because PostgreSQL
+    /// 17 synchronizes them itself, except for failover slots on a replica that are not synchronized.
     private static let slotsQuery = PreparedStatement(
         "patroni_slots",
         """
@@ -83,7 +83,8 @@ enum SlotReconciler {
     /// Opens a connection to a database on this server.
     typealias ConnectionFactory = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
 
-    /// Receives the slots that are not ignored, and returns the names of unknown slots that must not be dropped yet.
+    /// A callback that receives the existing slots, except for those in `ignore_slots`. It returns the names of the
+    /// slots that are not desired but must not be dropped yet.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
@@ -132,8 +133,8 @@ enum SlotReconciler {
         return result
     }
 
-    /// Returns the start of the oldest segment in `pg_wal`. `wal_status` does not reveal that a copied slot needs older
-    /// WAL.
+    /// Returns the start of the oldest segment in `pg_wal`. It is used to detect a slot copied from the primary that
+    /// needs older WAL, which `wal_status` does not reveal.
     private static func oldestWAL(_ connection: SQLConnection, by deadline: Moment) async -> LSN? {
         let sql = """
             SELECT pg_catalog.min(pg_catalog.substr(name, 9) COLLATE "C"),
@@ -172,7 +173,8 @@ enum SlotReconciler {
                 open, by: deadline)
             return true
         case .advanceLogical(let name, let database, let position):
-            // A newly copied slot can be ahead of replay, and PostgreSQL refuses to move it backward.
+            // Advance the slot only if replay has reached it. A newly copied slot can be ahead of replay, and
+            // PostgreSQL refuses to move a slot backward.
             let sql = """
                 SELECT pg_catalog.pg_replication_slot_advance(slot_name, $2::pg_lsn) FROM pg_catalog.pg_replication_slots
                 WHERE slot_name = $1 AND confirmed_flush_lsn <= pg_catalog.pg_last_wal_replay_lsn()

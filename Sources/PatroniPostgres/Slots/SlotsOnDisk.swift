@@ -1,4 +1,5 @@
-// Reads the slots of a stopped server, because PostgreSQL refuses to start if its settings are too low for them.
+// Reads the replication slots of a stopped server from disk. PostgreSQL refuses to start if `max_replication_slots` or
+// `wal_level` is too low for the existing slots.
 
 import PatroniPlatform
 import SystemPackage
@@ -30,8 +31,9 @@ extension SlotsOnDisk {
 }
 
 extension ServerParameters {
-    /// Raises the parameters that the slots require, and reports the configured values as pending a restart. A lowered
-    /// `wal_level` takes effect after the last logical slot is dropped, so the server can always start.
+    /// Raises `wal_level` and `max_replication_slots` to the values that the existing slots require, so that the server
+    /// can always start. The configured values are reported as pending a restart. For example, a lowered `wal_level`
+    /// takes effect only after the last logical slot is dropped.
     static func raised(
         _ parameters: Parameters, for slots: SlotsOnDisk, version: Int
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {

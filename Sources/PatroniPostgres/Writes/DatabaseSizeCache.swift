@@ -8,10 +8,10 @@ import PatroniSupport
 /// Caches the size, because PostgreSQL has to stat every file of every database to compute it.
 actor DatabaseSizeCache {
     private static let lifetime: Duration = .seconds(600)
-    /// How long a client waits for a new measurement.
+    /// How long a REST API request waits for a new measurement of the size.
     private static let clientTimeout: Duration = .milliseconds(500)
-    /// The timeout for a background measurement. A server with millions of files takes longer than a client waits, so
-    /// the result serves the next request.
+    /// The timeout for measuring the size in the background. On a server with millions of files, the measurement takes
+    /// longer than a REST API request waits, so the result is cached for the next request.
     private static let backgroundTimeout: Duration = .seconds(60)
 
     private let time: any TimeSource

@@ -11,8 +11,9 @@ struct WriteProbe: Sendable {
     let settings: PostgresSettings
     var time: any TimeSource = SystemTime()
 
-    /// The timeout for each step. It is longer than a healthy server needs, and shorter than the session's
-    /// `statement_timeout`, which would report an unconfirmed commit as successful.
+    /// The timeout for each step of the test. It is longer than a healthy server needs. It must be shorter than the
+    /// session's `statement_timeout`, because PostgreSQL reports success if that timeout interrupts the wait for a
+    /// synchronous standby.
     private static let stepTimeout: Duration = .milliseconds(1500)
 
     /// Runs the test. Returns nil if the server is not a primary.
@@ -85,7 +86,8 @@ struct WriteProbe: Sendable {
         }
     }
 
-    /// Checks free space separately, because the test writes only WAL, for which PostgreSQL has preallocated files.
+    /// Returns whether the data volume is too full for a table to grow. The test write cannot detect that, because it
+    /// writes only WAL, for which PostgreSQL has preallocated files.
     private func isDiskFull(by deadline: Moment) async -> Bool {
         let directory = settings.dataDirectory
         let space = await offPool(by: stepDeadline(deadline)) { try? FileSystemSpace.at(directory) }
@@ -102,7 +104,8 @@ struct WriteProbe: Sendable {
         if first?.bool("is_alone") == true { return .unconfirmed }
         let waiting = Self.waitingTransactions(first)
         if waiting.isEmpty { return .written }
-        // A long transaction that has only just started to commit is gone by the second sample.
+        // Sample again after a pause, and report a problem only if the same transaction is still waiting. A long
+        // transaction that had only just started to commit has finished by then.
         await time.sleep(until: time.now + .milliseconds(500))
         let second = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
         return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmed

@@ -114,7 +114,8 @@ struct EtcdRestoreCommand: NodeCommand {
         do throws(NodeError) {
             if let kept = try await restore.replaceData() { host.printLine("The previous data is kept in \(kept).") }
         } catch {
-            // The unit's start check allows etcd to start only if its previous data is still in place.
+            // Try to start etcd again. This is safe because the unit's start check allows etcd to start only if its
+            // previous data is still in place.
             try? await host.services.enableAndStart(Services.etcd)
             throw error
         }
@@ -134,8 +135,8 @@ struct EtcdStartCheckCommand: NodeCommand {
         if try RestoreJournal.read(layout).isReplacingData {
             throw NodeError("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
-        // Without its data, a member would bootstrap a second cluster, or join a restored one under an ID that the
-        // restore reuses.
+        // Refuse to start if the etcd data has been lost. The member would otherwise bootstrap a second etcd cluster,
+        // or join a restored cluster under a member ID that the restore reuses.
         if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
             OwnedFile.isEmpty(layout.etcdData.appending("member/wal"))
         {

@@ -88,7 +88,8 @@ struct RemoveCommand: NodeCommand {
                 }
                 etcdStatus = nil
             }
-            // A forced removal that was interrupted, or that could not promote this node, is completed by repeating it.
+            // Detect a forced removal that was interrupted or could not promote this node, so that repeating the
+            // command completes it.
             var isUnfinished = force && etcdStatus?.members.map(\.address) == [node.address]
             if isUnfinished {
                 isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != node.name

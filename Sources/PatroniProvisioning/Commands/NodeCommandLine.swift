@@ -44,8 +44,8 @@ package struct NodeCommandLine: Sendable {
         (self.subcommand, self.arguments) = (word, rest)
     }
 
-    /// Returns whether the file is a configuration. It might not be, because `patroni token > token` also creates a
-    /// file with a command's name.
+    /// Returns whether the file is a Patroni configuration. A file with a subcommand's name is not necessarily one. For
+    /// example, `patroni token > token` also creates such a file.
     private static func isConfiguration(_ path: FilePath) -> Bool {
         guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
             return false
@@ -55,7 +55,8 @@ package struct NodeCommandLine: Sendable {
 
     /// Runs the command and exits with status 0 on success, 1 on failure and 2 for invalid arguments.
     package func start() -> Never {
-        // The etcd tools reject an environment variable that conflicts with an option.
+        // Clear the `ETCD*` environment variables, because the etcd tools reject a variable that conflicts with a
+        // command-line option.
         for name in EnvironmentVariables.current.keys where name.hasPrefix("ETCD") { unsetenv(name) }
         umask(0o022)
         signal(SIGPIPE, SIG_IGN)

@@ -55,7 +55,8 @@ struct NodeOptions: ParsableArguments {
         dataDir.map { FilePath("/").appending($0) } ?? Distribution().postgresHome.appending(scope)
     }
 
-    /// Throws if the options differ from those of the first run, because a repeated command resumes that run's plan.
+    /// Throws if the options differ from those of the first `init` or `join` on this node. They must match, because
+    /// repeating the command resumes the saved plan of that first run.
     func check(against node: NodeRecord, isSameCommand: Bool) throws(NodeError) {
         if node.stage == .leaving {
             throw NodeError("this machine is leaving \(node.scope): finish that with patroni leave")

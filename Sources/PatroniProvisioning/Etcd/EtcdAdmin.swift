@@ -23,7 +23,7 @@ struct EtcdAdmin: Sendable {
         self.seedURLs = seedURLs
     }
 
-    /// Creates a client that queries this node's member first, and then the other known members.
+    /// Creates a client that queries the etcd member on this node first, and then the other known etcd members.
     init(_ host: Host, _ node: NodeRecord) throws(NodeError) {
         let own = host.layout.clientURL(node.address)
         let known = EtcdEndpointsFile(layout: host.layout).urls + (node.plan?.etcdURLs ?? [])
@@ -54,7 +54,8 @@ struct EtcdAdmin: Sendable {
             do throws(NodeError) {
                 let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
                 let etcdStatus = EtcdClusterStatus(members: await withStatus(rows.map(EtcdClusterStatus.Member.init)))
-                // A member that is isolated by a network partition might have a stale list.
+                // Prefer the response of a member that has quorum, because an etcd member that is isolated by a network
+                // partition might have a stale member list.
                 if etcdStatus.hasQuorum { return etcdStatus }
                 fallback = fallback ?? etcdStatus
             } catch { failures.append("\(error)") }
@@ -200,7 +201,8 @@ struct EtcdAdmin: Sendable {
 
     // MARK: Node keys
 
-    /// A prefix outside every cluster's path, so that agents never see these keys.
+    /// The prefix of the etcd keys that describe nodes. It is outside every cluster's DCS path, so that agents never
+    /// see these keys.
     private static let keyPrefix = "/patroni-machines/"
 
     private static func key(_ name: String) -> JSON { .string(Base64.encode(keyPrefix + name)) }
@@ -220,8 +222,8 @@ struct EtcdAdmin: Sendable {
         try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
     }
 
-    /// Runs the closure while holding a lock in etcd. Returns false if another node holds the lock. After a failure,
-    /// the lock is held until its lease expires.
+    /// Runs `work` while holding the cluster-wide maintenance lock in etcd. Returns false if another node holds the
+    /// lock. If `work` throws, the lock stays held until its etcd lease expires.
     func withLock(_ name: String, _ url: String, _ work: () async throws(NodeError) -> Void)
         async throws(NodeError) -> Bool
     {

@@ -74,8 +74,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
         Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
     }
 
-    /// Returns an error message if another member has this name or address. `hasData` is true if the node has that
-    /// member's data from an earlier run.
+    /// Returns an error message if an existing etcd member already has this name or address. `hasData` is true if the
+    /// joining node has etcd data from an earlier run, in which case the member at that address is the node itself.
     func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
         if let duplicate = members.first(where: { $0.name == name && $0.address != address }) {
             return

@@ -4,7 +4,8 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// The list is a separate file, so that only the operator ever edits `patroni.yml`.
+/// The configuration file that lists the etcd endpoints. It is separate from `patroni.yml`, so that only the operator
+/// ever edits `patroni.yml`.
 struct EtcdEndpointsFile: Sendable {
     let layout: NodeLayout
 

@@ -15,13 +15,13 @@ struct EtcdHealth: Sendable {
     var clusterStatus: EtcdClusterStatus
     var address: String
     var quota = EtcdSettings.defaultQuota
-    /// The version of the installed binary, if it is a different file from the running one.
+    /// The version of the installed etcd binary, or nil if the running etcd process was started from that same file.
     var installedVersion: String?
-    /// The free disk space of each member in bytes, keyed by name. The values for other nodes are the last that they
-    /// published.
+    /// The free disk space of each etcd member in bytes, keyed by member name. For other nodes, it is the value that
+    /// they last published.
     var availableSpace: [String: Int64] = [:]
 
-    /// Enough space for two more of etcd's preallocated WAL files.
+    /// The disk space in bytes that must stay free. It is enough for two more of etcd's preallocated WAL files.
     static let spaceReserve: Int64 = 128 << 20
 
     var localMember: EtcdClusterStatus.Member? { clusterStatus.member(at: address) }
@@ -35,7 +35,8 @@ struct EtcdHealth: Sendable {
         return isFragmented && spaceProblem(for: localMember) == nil ? .defragment : nil
     }
 
-    /// The versions that determine the allowed upgrades, or nil if this node's member is not responding.
+    /// The running etcd versions, which determine the allowed upgrades, or nil if the etcd member on this node is not
+    /// responding.
     var upgradePath: EtcdUpgradePath? {
         guard let version = localMember?.status?.version else { return nil }
         let oldest = clusterStatus.members.compactMap { $0.status?.version }.min { EtcdUpgradePath.isOlder($0, than: $1) }

@@ -34,8 +34,8 @@ struct EtcdJoinCheck: Sendable {
                 + "all nodes, in both directions, and repeat this command.", isFinal: true)
     }
 
-    /// Returns whether a firewall drops packets to a local port, which would otherwise accept or refuse a connection
-    /// immediately.
+    /// Returns whether a firewall drops packets to a port on this node. Without such a firewall, a connection would be
+    /// accepted or refused immediately.
     private func dropsPackets(_ port: Int, at address: String) async -> Bool {
         for _ in 0..<2 {
             let start = host.time.now

@@ -11,8 +11,8 @@ struct EtcdMaintenance: Sendable {
     /// member has become unhealthy.
     func perform(_ task: EtcdMaintenanceTask, _ health: EtcdHealth) async throws(NodeError) -> String? {
         guard let own = health.localMember, let url = own.clientURL else { return nil }
-        // A full etcd grants no leases, so the lock cannot be taken. It also accepts no writes that the task could
-        // disturb.
+        // Free space without taking the maintenance lock. An etcd that has reached its quota grants no leases, so the
+        // lock cannot be taken. It also accepts no writes that the task could disturb.
         if task == .freeSpace { return try await freeSpace(health, url) }
         var summary: String?
         _ = try await admin.withLock(own.name, url) { () throws(NodeError) in
@@ -35,8 +35,8 @@ struct EtcdMaintenance: Sendable {
         return summary
     }
 
-    /// Compacts etcd and defragments all members. A member that stayed full would raise the alarm again, possibly
-    /// before its own node has detected it.
+    /// Compacts etcd and defragments all members, not only the local one. A member that stayed full would raise the
+    /// NOSPACE alarm again, possibly before the maintenance service on its node has detected the problem.
     private func freeSpace(_ health: EtcdHealth, _ url: String) async throws(NodeError) -> String {
         // The error is ignored, because the call fails if another node has already compacted to this revision.
         let compaction: JSONObject = ["revision": JSON(health.localMember?.status?.revision), "physical": true]
@@ -44,14 +44,16 @@ struct EtcdMaintenance: Sendable {
         var problems: [String] = []
         for var member in health.clusterStatus.members where member.isHealthy {
             guard let url = member.clientURL else { continue }
-            // The compaction has reduced the amount that has to be copied.
+            // Query the member's size again, because the compaction has reduced the amount of data that defragmentation
+            // has to copy.
             member.status = EtcdClusterStatus.Status(try await admin.call(url, "maintenance/status"))
             if member.status?.size ?? 0 < health.quota / 2 { continue }
             if let obstacle = health.spaceProblem(for: member) {
                 problems.append(obstacle)
                 continue
             }
-            // Each member compacts independently, so it can finish later than the one that received the request.
+            // Retry the defragmentation, because each member compacts independently and can finish later than the
+            // member that received the compaction request.
             try await retrying(within: .seconds(10)) { () throws(NodeError) in
                 if try await size(at: url) < health.quota / 2 { return }
                 try await admin.call(url, "maintenance/defragment", within: .seconds(120))

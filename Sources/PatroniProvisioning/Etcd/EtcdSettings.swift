@@ -24,7 +24,8 @@ struct EtcdSettings: Sendable {
         return directories == ["ETCD_DATA_DIR=\(layout.etcdData)"]
     }
 
-    /// Accepts only `https://HOST:PORT`. Every etcd client can change the members' URLs, so they are untrusted input.
+    /// Throws unless the URL has the form `https://HOST:PORT`. Member URLs are untrusted input, because every etcd
+    /// client can change them.
     static func check(url: String) throws(NodeError) {
         let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#
         guard url.wholeMatch(of: pattern.matchingSemantics(.unicodeScalar)) == nil else { return }
@@ -32,7 +33,7 @@ struct EtcdSettings: Sendable {
             "invalid etcd member URL \(JSON.string(url).text()): expected https://HOST:PORT", isFinal: true)
     }
 
-    /// Writes the file. `others` are the existing members, of which a new cluster has none.
+    /// Writes etcd's configuration file. `others` are the existing etcd members. The list is empty for a new cluster.
     func write(for node: NodeRecord, joining others: [EtcdClusterStatus.Member]) throws(NodeError) {
         let (client, peer) = (layout.clientURL(node.address), layout.peerURL(node.address))
         for name in [node.name, node.scope] { try NodeRecord.check(name, as: "the name") }

@@ -1,13 +1,13 @@
-// Determines which etcd versions can start on the data of the version that last ran.
+// Determines which etcd versions are allowed to start on the data that the previously running etcd version wrote.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
 struct EtcdUpgradePath: Sendable, Equatable {
-    /// The version that this node's member runs.
+    /// The etcd version that runs on this node.
     var localVersion: String
-    /// The lowest version among all members.
+    /// The lowest etcd version that runs on any member.
     var oldestVersion: String
 
     /// Returns the major, minor and patch numbers, or an empty array if `version` cannot be parsed.
@@ -47,7 +47,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
     }
 }
 
-// The maintenance service records the versions, so that a reboot cannot perform an upgrade that the service has refused.
+// The maintenance service saves the running etcd versions in a file. etcd's start check reads that file, so that a
+// reboot cannot perform an etcd upgrade that the service has refused.
 extension EtcdUpgradePath {
     static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("versions.json") }
 
@@ -57,8 +58,8 @@ extension EtcdUpgradePath {
         return EtcdUpgradePath(localVersion: own, oldestVersion: oldest)
     }
 
-    /// Records the versions. Unless `isComplete` is true, the previously recorded oldest version is kept, because an
-    /// unresponsive member might still run it.
+    /// Saves the etcd versions in a file. `isComplete` is true if all members reported their version. Otherwise the
+    /// previously saved oldest version is kept, because an unresponsive member might still run it.
     func record(_ layout: NodeLayout, isComplete: Bool) throws(NodeError) {
         var new = self
         let previous = Self.recorded(layout)

@@ -3,7 +3,8 @@
 import PatroniHTTP
 import PatroniSupport
 
-/// Each node has at most one key of each kind. Every etcd client can write these keys, so their values are untrusted.
+/// Reads and writes the etcd keys of the maintenance services. Each node has at most one key of each kind. Every etcd
+/// client can write these keys, so their values are untrusted.
 struct MaintenanceKeys: Sendable {
     enum Kind: String, Sendable { case status, request, certificate }
 

@@ -6,8 +6,8 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Maintains the ``EtcdMembership`` file. The agent checks that file before it uses etcd, so nothing depends on how soon the
-/// services are stopped.
+/// Maintains the ``EtcdMembership`` file, which records whether this node has been removed from etcd. The agent checks
+/// that file before it uses etcd, so safety does not depend on how soon the services of a removed node are stopped.
 struct NodeMembership: Sendable {
     let host: Host
     let node: NodeRecord
@@ -29,7 +29,8 @@ struct NodeMembership: Sendable {
         return true
     }
 
-    /// Returns true only if the removal is proven. If no other node is reachable, this node remains a member.
+    /// Returns whether this node has provably been removed from etcd. If no other node is reachable, the removal cannot
+    /// be proven, and the result is false.
     func isRemoved() async -> Bool {
         guard node.runsEtcd else { return false }
         let membership = current
@@ -71,7 +72,7 @@ struct NodeMembership: Sendable {
         membership.isRemoved = true
         try write(membership)
         for unit in [Services.joinService, Services.agent, Services.etcd] { try await host.services.disableAndStop(unit) }
-        // In maintenance mode the agent leaves PostgreSQL running. SIGINT requests a fast shutdown.
+        // Send SIGINT to request a fast shutdown of PostgreSQL, which the agent leaves running in maintenance mode.
         _ = try await host.tools.succeeds(["systemctl", "kill", "--signal=INT", Services.agent])
         try await host.tools.run(["systemctl", "disable", Services.maintenance])
         return true

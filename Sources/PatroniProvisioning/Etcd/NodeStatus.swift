@@ -7,14 +7,16 @@ struct NodeStatus: Sendable, Equatable {
     /// The number of bytes available to etcd.
     var availableSpace: Int64
     var certificateExpiry: WallTime
-    /// The address of a witness, so that a restore does not expect an agent there.
+    /// The node's address if it is a witness, and otherwise nil. A snapshot restore uses it to know that no agent runs
+    /// at that address.
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
     func exchange(as name: String, among etcdStatus: EtcdClusterStatus, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
         var all = ((try? await keys.read(.status)) ?? [:]).compactMapValues(NodeStatus.init(text:))
         if all[name].map(isClose(to:)) != true, (try? await keys.put(.status, name, text)) == nil {
-            // A full etcd rejects writes but accepts deletions. A missing value is safer than one that is too high.
+            // If the new status could not be written, delete an old one that overstates the free space, because a
+            // missing value is safer. An etcd that has reached its quota rejects writes but accepts deletions.
             if let old = all[name], old.availableSpace > availableSpace { try? await keys.delete(.status, name) }
         }
         all[name] = self

@@ -19,8 +19,8 @@ struct LocalAddresses: Sendable {
         return LocalAddresses(all: interfaces(), defaultInterface: outward.map(String.init))
     }
 
-    /// Chooses the node's address. `given` is the operator's choice. `seen` is the source address that the join service
-    /// observed.
+    /// Chooses the node's IP address. `given` is the value of `--address`. `seen` is the address from which the join
+    /// service received this node's request.
     func choose(given: String?, seen: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
         let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"

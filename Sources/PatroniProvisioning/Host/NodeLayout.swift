@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import SystemPackage
 
-/// These paths must match the units in deploy/systemd.
+/// The paths, ports and users of a node. The paths must match those in the systemd units in deploy/systemd.
 struct NodeLayout: Sendable {
     /// A prefix for all paths, which is empty in production.
     var root: FilePath = "/"
@@ -24,14 +24,15 @@ struct NodeLayout: Sendable {
     // The agent can read the following files.
     var configurationDirectory: FilePath { root.appending("etc/patroni") }
     var configurationFile: FilePath { configurationDirectory.appending("patroni.yml") }
-    /// Its name sorts after `patroni.yml`, so its list of etcd servers takes precedence.
+    /// The file that lists the etcd servers. Its name sorts after `patroni.yml`, so its list takes precedence.
     var endpointsFile: FilePath { configurationDirectory.appending("store.yml") }
     var certificateDirectory: FilePath { configurationDirectory.appending("tls") }
     var caCertificate: FilePath { certificateDirectory.appending("ca.crt") }
-    /// The certificate and the key share a file, so that one rename replaces both.
+    /// The file with this member's certificate and private key. They share a file, so that one rename replaces both.
     var memberIdentity: FilePath { certificateDirectory.appending("member.pem") }
 
-    // etcd can read the following files, but not the passwords in the agent's.
+    // etcd can read the following files. They are in a separate directory, so that etcd cannot read the passwords in
+    // the agent's files.
     var etcdConfigurationDirectory: FilePath { root.appending("etc/patroni-etcd") }
     var etcdSettings: FilePath { etcdConfigurationDirectory.appending("etcd.conf") }
     var etcdCACertificate: FilePath { etcdConfigurationDirectory.appending("ca.crt") }

@@ -23,8 +23,9 @@ final class NodeLock: Sendable {
 
     func release() { flock(descriptor, LOCK_UN) }
 
-    /// Acquires the node's lock, and waits for the subprocesses of a killed command. They outlive the command, so each
-    /// holds a second, shared lock.
+    /// Acquires the node's lock, and then waits for any subprocesses of an earlier command that was killed. Such
+    /// subprocesses can outlive their command. They are detected through a second lock, which every subprocess holds in
+    /// shared mode.
     static func acquire(_ layout: NodeLayout) async throws(NodeError) -> (lock: NodeLock, tools: ToolRunner) {
         let lock = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             guard let lock = NodeLock(layout.lockFile) else {

@@ -29,10 +29,10 @@ struct Services: Sendable {
 
     func enable(_ unit: String) async throws(NodeError) {
         try await tools.run(["systemctl", "enable", unit])
-        // systemd does not sync its symbolic links, and a voter that does not start after a power failure can cost etcd
-        // its quorum.
+        // Flush the unit's symbolic links to disk, because systemd does not. An etcd voter that does not start after a
+        // power failure can cost etcd its quorum.
         try await tools.run(["sync", "/etc/systemd/system", "/etc/systemd/system/multi-user.target.wants"])
-        // systemd refuses to start a unit that has failed too often.
+        // Reset the failure count, because systemd refuses to start a unit that has failed too often.
         _ = try await tools.succeeds(["systemctl", "reset-failed", unit])
     }
 

@@ -1,11 +1,12 @@
-// Verifies that an adoption preserves every setting of the running server.
+// Verifies that `patroni init --adopt` preserves every setting of the running PostgreSQL server.
 
 import PatroniConfiguration
 import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// Each setting must appear unchanged in the new configuration, or be one that the agent is known to replace.
+/// The settings of the PostgreSQL server that is being adopted. Each setting must either appear unchanged in the new
+/// configuration or be one that the agent is known to replace.
 struct AdoptedSettings: Sendable {
     /// Queries the explicit settings and the entries that the server could not load. It excludes two harmless errors: a
     /// file entry that the command line overrides, and a valid `hostssl` rule while TLS is off.
@@ -32,7 +33,8 @@ struct AdoptedSettings: Sendable {
     /// The result of ``query``.
     let queryResult: JSON
 
-    /// Throws if `settings` would lose anything. Returns the deliberate changes, for the plan that the operator confirms.
+    /// Throws if the new configuration `settings` would lose a setting of the running server. Returns descriptions of
+    /// the deliberate changes, which are shown in the plan that the operator confirms.
     func verify(against settings: JSONObject) throws(NodeError) -> [String] {
         let errors = queryResult["errors"].stringArray
         guard errors.isEmpty else {
@@ -46,7 +48,8 @@ struct AdoptedSettings: Sendable {
         let shared = dynamic?["postgresql"]?["parameters"]?.object ?? [:]
         let new = Parameters(shared).merging(Parameters(settings["postgresql"]?["parameters"]?.object ?? [:]))
         let old = Parameters(queryResult["values"]?.object ?? [:])
-        // The agent starts a stopped server as a standby, which cannot replay WAL of that level.
+        // Reject `wal_level = minimal`. The agent starts a stopped server as a standby, and a standby cannot replay WAL
+        // of that level.
         guard old["wal_level"] != "minimal" else {
             throw NodeError(
                 "cannot adopt the server: wal_level is \"minimal\"\nHINT: Set it to \"replica\", and restart PostgreSQL."
@@ -54,13 +57,14 @@ struct AdoptedSettings: Sendable {
         }
         var changes: [String] = []
         for (name, value) in old.sorted where !Self.settingsNotCarriedOver.contains(name.lowercased()) {
-            // A byte that is not valid UTF-8 was replaced when the value was read.
+            // A value that contains the replacement character does not count as preserved, because it had a byte that
+            // is not valid UTF-8.
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
                 changes += try replaceSynchronousStandbys(value, isManaged: dynamic?["synchronous_mode"] == true)
             } else if ControlledParameter.isControlled(name) {
-                // PostgreSQL's default of zero is also raised, but that is not reported because the operator did not
-                // choose it.
+                // Do not report that `wal_keep_size` is raised from zero, because zero is PostgreSQL's default and not
+                // the operator's choice.
                 if name == "wal_keep_size", value == "0" { continue }
                 changes.append("raise \(name) (now \(value)) to the value that replication requires")
             } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {

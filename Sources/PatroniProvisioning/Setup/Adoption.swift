@@ -41,8 +41,8 @@ struct Adoption: Sendable {
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         generatedConfiguration = try NodeError.catching { try YAML.parse(text) }
-        // Captured output is limited in size. This section comes last, so its absence means that the output was
-        // truncated.
+        // Check that the output is complete, because captured output is limited in size. The `tags` section comes last,
+        // so it is missing if the output was truncated.
         guard generatedConfiguration["tags"] != nil else {
             throw NodeError("cannot adopt the server: its configuration is too large")
         }
@@ -50,8 +50,9 @@ struct Adoption: Sendable {
         settings = AdoptedSettings(queryResult: try NodeError.catching { try JSON.parse(explicit) })
     }
 
-    /// The files in the data directory that the new configuration supersedes, with their contents. If they were kept,
-    /// they would override it or be copied to replicas with this node's paths.
+    /// The configuration files in the data directory that the new configuration supersedes, with their contents. If
+    /// these files were kept, they would override the new configuration or be copied to replicas with this node's
+    /// paths.
     var supersededFiles: [String: String] {
         var files: [String: String] = [:]
         for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
@@ -81,7 +82,7 @@ struct Adoption: Sendable {
         // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
         for (name, value) in shared.pairs where MemberSettings.isNodeSpecific(name) && !name.contains(".") {
             shared[name] = .none
-            // Only Debian's service creates and uses these paths.
+            // Drop these two parameters, because only Debian's service creates and uses their paths.
             if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
             if keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
         }

@@ -17,7 +17,8 @@ struct DebianRegistry: Sendable {
         if clusters.isEmpty { return [] }
         // Reinstalling the package would otherwise create a cluster "main" on the existing data directory.
         try write("postgresql-common/createcluster.d/patroni.conf", "create_main_cluster = false\n", comment: "#")
-        // apt automatically removes the server packages of versions that have no registered cluster.
+        // Keep apt from automatically removing the PostgreSQL server packages, which it does for versions that have no
+        // registered cluster.
         try write(
             "apt/apt.conf.d/02autoremove-patroni", "APT::NeverAutoRemove { \"^postgresql-[0-9]+\"; };\n", comment: "//")
         for cluster in clusters {

@@ -45,8 +45,9 @@ struct ExistingServer: Sendable, Equatable {
         return nil
     }
 
-    /// Returns a server that Debian's tools do not manage. A unit is attributed to it only if the unit's name contains
-    /// "postgres", because a manually started server runs in the unit of a login session.
+    /// Returns the existing server in a data directory that Debian's tools do not manage. The systemd unit that it runs
+    /// in counts as its service only if the unit's name contains "postgres", because a manually started server runs in
+    /// the unit of a login session.
     static func unmanaged(in dataDirectory: FilePath) -> ExistingServer {
         let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
         let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
@@ -98,7 +99,8 @@ struct LocalSQL: Sendable {
         return String(try await host.asPostgres.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
     }
 
-    /// SQL that overrides those defaults of an existing server under which the statements would fail.
+    /// SQL that resets the session settings that could make the statements fail, such as an existing server's timeouts
+    /// or read-only default.
     private static let sessionSetup = """
         SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
         SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;

@@ -45,8 +45,9 @@ struct InitialDatabase: Sendable {
         }
     }
 
-    /// Moves aside the files that the member's configuration supersedes. A file that was modified since the plan was
-    /// made remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
+    /// Prepares the configuration files of an adopted data directory. Files that the member's configuration supersedes
+    /// are moved aside, unless they were modified after the setup plan was made. Files that the agent requires but that
+    /// Debian keeps outside the data directory are created empty.
     func prepareAdoptedConfigurationFiles() async throws(NodeError) {
         for (name, planned) in plan.supersededFiles where !planned.isEmpty {
             let file = data.appending(name)

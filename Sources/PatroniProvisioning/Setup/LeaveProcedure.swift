@@ -13,8 +13,8 @@ struct LeaveProcedure {
 
     /// Whether the node has an agent configuration. A witness has none, and neither does a node early in its setup.
     private var hasAgent: Bool { FileReading.exists(layout.configurationFile) }
-    /// Whether other etcd members might list this node. A join that has no certificates yet cannot have changed etcd,
-    /// and an unfinished init is the only member of its etcd.
+    /// Whether other etcd members might list this node as a member. That is impossible in two cases: a `join` that has
+    /// no certificates yet cannot have changed etcd, and a node with an unfinished `init` is the only etcd member.
     private var mayBeInEtcd: Bool {
         node.runsEtcd && node.plan?.nextStep != .certificates && !(node.role == .founder && !hasAgent)
     }

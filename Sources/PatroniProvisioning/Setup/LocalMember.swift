@@ -44,8 +44,8 @@ struct LocalMember: Sendable {
         } catch { throw NodeError("the store can't be read: \(error)") }
     }
 
-    /// Waits until this member accepts writes or is streaming, and returns a description of which. A base backup can
-    /// take any length of time.
+    /// Waits until this member either accepts writes or is streaming, and returns a description of that state. The
+    /// timeout is extended while a base backup is running, because a base backup can take any length of time.
     func waitUntilInService(report: (String) -> Void) async throws(NodeError) -> String {
         guard let own = configuration.ownMember else { throw NodeError("the configuration names no member") }
         var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)

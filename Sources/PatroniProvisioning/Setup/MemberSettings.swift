@@ -21,8 +21,8 @@ struct MemberSettings: Sendable {
 
     static let dcsSectionNames = ["etcd3", "consul", "zookeeper"]
 
-    /// Returns the configuration of the first member. The DCS section is that of an external DCS, or nil for the
-    /// cluster's own etcd.
+    /// Returns the configuration of the first member. `dcs` is the configuration section for an external DCS, or nil if
+    /// the cluster runs its own etcd.
     func firstMember(scope: String, _ database: Database, _ passwords: Passwords, dcs: JSONObject?, locale: String)
         -> JSONObject
     {

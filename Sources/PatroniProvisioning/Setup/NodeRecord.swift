@@ -15,7 +15,7 @@ struct NodeRecord: Sendable, Equatable {
     enum Stage: Sendable, Equatable {
         case settingUp(SetupPlan)
         case member
-        /// The cluster has released the node, and its services are being shut down.
+        /// The node has been taken out of the cluster, and its services are being shut down.
         case leaving
     }
 
@@ -59,8 +59,8 @@ struct NodeRecord: Sendable, Equatable {
         try OwnedFile.write(layout.nodeRecordFile, json.text(.spaced) + "\n", for: .owner)
     }
 
-    /// Validates a name. It appears in paths, certificates, slots and etcd settings, so only safe characters are
-    /// allowed.
+    /// Throws unless `name` is a valid node or cluster name. Only safe characters are allowed, because the name appears
+    /// in paths, certificates, slots and etcd settings.
     static func check(_ name: String, as what: String) throws(NodeError) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         guard isPlain, name.count <= 63, let first = name.first, first.isLetter || first.isNumber else {

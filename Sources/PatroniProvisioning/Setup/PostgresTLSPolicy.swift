@@ -4,7 +4,8 @@ import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-/// Only `init` applies this policy. A node that joins copies the settings of an existing member.
+/// The TLS settings for a new cluster's PostgreSQL connections. Only `init` applies them. A node that joins copies the
+/// settings of an existing member.
 struct PostgresTLSPolicy: Sendable {
     let layout: NodeLayout
 
@@ -17,7 +18,8 @@ struct PostgresTLSPolicy: Sendable {
         let verification: JSON
         if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity.string {
             verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.caCertificate.string)]
-            // libpq does not use TLS on a socket, so a bad certificate cannot lock the agent out of its own server.
+            // Connect the agent through the Unix socket. libpq does not use TLS there, so a bad certificate cannot lock
+            // the agent out of its own server.
             settings.set(.bool(true), at: ["postgresql", "use_unix_socket"])
             if isAdopted {
                 rules.append("local all \(superuser) scram-sha-256")
@@ -29,7 +31,7 @@ struct PostgresTLSPolicy: Sendable {
             // The cluster's CA did not sign this server's certificate. SCRAM with channel binding authenticates it instead.
             verification = ["sslmode": "require", "channel_binding": "require"]
         }
-        // pg_rewind uses the superuser's settings.
+        // No separate settings are needed for pg_rewind, because it connects with the superuser's settings.
         settings.apply(patch: [
             "postgresql": [
                 "authentication": ["superuser": verification, "replication": verification],

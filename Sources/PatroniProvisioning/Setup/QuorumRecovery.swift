@@ -65,9 +65,9 @@ struct QuorumRecovery: Sendable {
         return nil
     }
 
-    /// Requests a manual failover, which overrides the rules that keep a stale or asynchronous replica from becoming
-    /// leader. It does not override the failsafe list, so that list is deleted if necessary. The next leader rewrites
-    /// it.
+    /// Requests a manual failover to this node, which overrides the rules that keep a stale or asynchronous replica
+    /// from becoming leader. A manual failover does not override the member list in the `/failsafe` key, so that key is
+    /// deleted if it does not list this node. The next leader writes the key again.
     func requestPromotion(_ state: State) async throws(NodeError) {
         let prefix = ClusterPath(state.configuration.agent.cluster).prefix
         let cluster = try await readLocalCopy(prefix: prefix)

@@ -21,8 +21,8 @@ struct RemoveProcedure: Sendable {
                 throw NodeError("etcd has no member \(name), but \(etcdStatus.members.map(\.label).joinedAsList("and"))")
             }
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
-            // A learner is left over from an abandoned join. It has no vote and its node has no agent, so it may still
-            // be running.
+            // Only a voter must be unreachable. A learner is left over from an abandoned join. It is allowed to be
+            // running, because it has no vote and its node has no agent.
             if !member.isLearner { try await requireUnreachable(of: member.address, member.label) }
             found.append(member)
         }
@@ -36,8 +36,8 @@ struct RemoveProcedure: Sendable {
         }
     }
 
-    /// Warns about nodes whose release does not enforce its own removal. Releases that do enforce it also publish a
-    /// maintenance status.
+    /// Warns about nodes that might run an earlier release, which does not detect its own removal and could rejoin the
+    /// cluster. Such a node is recognized because it has published no maintenance status.
     func warnOfEarlierReleases(_ nodes: [String], etcd url: String) async {
         let current = (try? await MaintenanceKeys(admin: admin, url: url).read(.status)) ?? [:]
         for node in nodes where current[node] == nil {
@@ -49,8 +49,8 @@ struct RemoveProcedure: Sendable {
 
     // MARK: Loss of quorum
 
-    /// Checks that all other voters are unreachable, because two that can still reach each other would continue as a
-    /// second cluster.
+    /// Checks that all other etcd voters are unreachable from this node. Two voters that are still running and can
+    /// reach each other would continue as a second cluster.
     private func checkAlone(_ etcdStatus: EtcdClusterStatus?) async throws(NodeError) {
         let known = EtcdEndpointsFile(layout: layout).urls.compactMap(EtcdClusterStatus.host(of:))
         for address in etcdStatus?.members.map(\.address) ?? known where address != localNode.address {

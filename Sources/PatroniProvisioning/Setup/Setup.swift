@@ -106,9 +106,10 @@ struct Setup {
         try await CertificateAuthority(host: host).issue(for: node)
     }
 
-    /// Returns whether an earlier attempt at this step left etcd data that must be deleted. On the first node, no agent
-    /// has written to etcd yet, and an interrupted first start might never elect a leader. A member that has since been
-    /// removed cannot start under its old identity.
+    /// Returns whether an earlier attempt to set up etcd left data that must be deleted. On the cluster's first node,
+    /// the data is always deleted: no agent has written to etcd yet, and an etcd whose first start was interrupted
+    /// might never elect a leader. On other nodes, the data is deleted if the member has since been removed, because it
+    /// cannot start under its old identity.
     private func hasStaleEtcdData(_ admin: EtcdAdmin) async -> Bool {
         if OwnedFile.isEmpty(layout.etcdData) { return false }
         if node.role == .founder { return true }

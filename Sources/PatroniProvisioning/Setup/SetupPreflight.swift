@@ -88,7 +88,8 @@ struct SetupPreflight: Sendable {
         if FileStamp.areOnSameFileSystem(data, parent) == false || FileReading.linkTarget(data) != nil {
             throw NodeError("\(data) is a mount point or a link: name a folder below it with --data-dir")
         }
-        // The agent writes its flight record next to the data directory.
+        // The parent directory must be writable, because the agent writes its flight record (a log of its decisions)
+        // next to the data directory.
         if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent.string]) {
             throw NodeError(
                 "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "

@@ -2,13 +2,16 @@
 
 import PatroniClusterModel
 
-/// The evidence is the survivor's own copy of etcd. That copy cannot show what the other nodes did during a network partition, so
-/// no case proves that nothing is lost.
+/// The risk of data loss if the cluster continues with only this node. It is derived from this node's own copy of the
+/// etcd data. That copy cannot show what the other nodes did during a network partition, so none of the cases proves
+/// that nothing is lost.
 enum SurvivorRisk: Sendable, Equatable {
     case wasLeader
-    /// The other nodes had no quorum of their own, so the primary had to keep waiting for this standby.
+    /// This node was a synchronous standby, and the other nodes could not form an etcd quorum without it. The primary
+    /// therefore had to keep waiting for this standby.
     case wasSynchronousStandby
-    /// The other nodes might have had a quorum, removed this unreachable standby from `/sync` and continued to commit.
+    /// This node was a synchronous standby, but the other nodes might have had an etcd quorum without it. They might
+    /// then have removed it from `/sync` and continued to commit.
     case mightHaveBeenDropped
     case wasAsynchronousReplica
     /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.

@@ -5,9 +5,9 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Issues certificates without trusting the clock. A certificate is valid from the start of the CA certificate, and
-/// never expires before the one that it replaces. Every peer that accepted the old certificate therefore accepts the
-/// new one, regardless of its clock.
+/// Issues certificates in a way that tolerates wrong clocks. A certificate has the same start time as the CA
+/// certificate, and never expires before the certificate that it replaces. Every peer that accepted the old certificate
+/// therefore accepts the new certificate, regardless of the peer's clock.
 struct CertificateAuthority: Sendable {
     static let certificateLifetime = Duration.seconds(365 * 86400)
     /// The lifetime of the CA certificate. etcd reads it only at startup, so it must outlast the cluster.

@@ -3,9 +3,11 @@
 import PatroniHTTP
 import PatroniSupport
 
-/// The values are written into an OpenSSL configuration file, so an instance exists only for a valid name and address.
+/// The subject name and extensions of a certificate. The initializer rejects an invalid node name or address, because
+/// these values are written into an OpenSSL configuration file.
 struct CertificateSubject: Sendable {
-    /// Only the join service's certificate has this name. It is not a valid member name, so no node can obtain it.
+    /// The host name in the join service's certificate. It is not a valid member name, so no node can obtain a
+    /// certificate for it.
     static let joinServiceName = "_join.patroni.invalid"
     static let joinService = CertificateSubject(
         unit: joinServiceName, usage: "serverAuth", names: ["DNS:\(joinServiceName)"])
@@ -20,8 +22,9 @@ struct CertificateSubject: Sendable {
         guard IPAddress(address) != nil, address.utf8.allSatisfy(Array("0123456789abcdefABCDEF.:".utf8).contains) else {
             throw NodeError("\(JSON.string(address).text()) is not a valid IP address")
         }
-        // etcd's gateway connects to its own server with the server certificate, so both purposes are required. Before
-        // version 15, libpq compares an IP address only with DNS entries.
+        // Allow both server and client authentication, because etcd's gateway connects to its own server with the
+        // server certificate. List the IP address as a DNS name too, because libpq before version 15 compares it only
+        // with DNS entries.
         self.init(
             unit: name, usage: "serverAuth, clientAuth",
             names: ["IP:\(address)", "IP:127.0.0.1", "DNS:localhost", "DNS:\(name)", "DNS:\(address)"])

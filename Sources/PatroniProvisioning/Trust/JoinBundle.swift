@@ -7,7 +7,8 @@ import SystemPackage
 
 struct JoinBundle: Sendable, Equatable {
     var scope: String
-    /// The current configuration of the authorizing member. It is empty for a witness, which needs no passwords.
+    /// The current Patroni configuration of the member that authorizes the join. It is empty if the joining node is a
+    /// witness, which needs no passwords.
     var settings = JSONObject()
     /// The contents of PEM files, keyed by name: the CA certificate, the CA key (not for a witness), and the files of
     /// an external DCS.

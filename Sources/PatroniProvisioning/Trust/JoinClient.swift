@@ -33,7 +33,8 @@ struct JoinClient: Sendable {
 
     /// Adds a key and a certificate for it to the plan of a witness.
     func addingCertificate(to witness: NodeRecord) async throws(NodeError) -> NodeRecord {
-        // The join service of an earlier version cannot sign, and sends the CA key instead. `WitnessRenewal` deletes it later.
+        // Nothing needs to be signed if the plan contains the CA key. The join service of an earlier version cannot
+        // sign certificates and sends that key instead. `WitnessRenewal` deletes the key later.
         guard var plan = witness.plan, plan.pemFiles[SetupPlan.caKeyName] == nil else { return witness }
         let request = try await SigningRequest(host.tools)
         let body: JSON = [

@@ -9,8 +9,9 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// `GET /authority` requires a token's name. `GET /invitation` and `POST /certificate` require its secret. Any other request gets
-/// an empty 403, or 429 while its address is rate-limited.
+/// The HTTPS server that answers `patroni join`. `GET /authority` requires the public name of a join token. `GET
+/// /invitation` and `POST /certificate` require the token's secret. Any other request gets an empty 403 response, or
+/// 429 while the client's address is rate-limited.
 final class JoinServer: RequestHandler {
     typealias BundleProvider = @Sendable (_ isWitness: Bool, _ client: String) async throws(NodeError) -> JoinBundle
 
@@ -29,8 +30,8 @@ final class JoinServer: RequestHandler {
     /// immediately if there is no token.
     func serve(at address: String, opened: @Sendable () -> Void) async throws(NodeError) {
         if await tokens().isEmpty { return opened() }
-        // The service has its own certificate. A node certificate would prove nothing, because the postgres and etcd
-        // users of every node can read one.
+        // Issue a dedicated certificate for the join service. A node certificate would not prove the service's
+        // identity, because the postgres and etcd users of every node can read a node certificate and its key.
         let identity = host.layout.joinRuntime.appending("service.pem")
         try OwnedFile.createDirectory(host.layout.joinRuntime, for: .owner)
         try OwnedFile.write(
@@ -83,8 +84,8 @@ final class JoinServer: RequestHandler {
         return certificate
     }
 
-    /// The expiry of this node's certificate. As a lower bound for new certificates, it keeps them valid if this node's
-    /// clock is behind.
+    /// The expiry of this node's certificate. New certificates never expire before this time, so they stay valid even
+    /// if this node's clock is behind.
     private var ownExpiry: WallTime? {
         (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateValidity(pem: $0) }?.end
     }
@@ -97,8 +98,9 @@ final class JoinServer: RequestHandler {
         return CertificateAuthority(host: host)
     }
 
-    /// Returns the HTTP status for a rejected request. Checking and counting share one lock, so that concurrent
-    /// requests get no more attempts than sequential ones.
+    /// Returns the HTTP status with which to reject the request, or nil if the request has a valid token. The rate
+    /// limit is checked and updated under one lock, so that concurrent requests get no more attempts than sequential
+    /// requests.
     private func rejectionStatus(for request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
         let accepted =
             switch (request.method, request.path) {

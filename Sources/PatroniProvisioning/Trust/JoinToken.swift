@@ -1,6 +1,7 @@
 // The token that authorizes a node to join: `K1`, the hash of the cluster's CA certificate, a name and a secret.
 
-/// The hash authenticates the cluster to the new node, and the secret authenticates the node to the cluster.
+/// A join token. Its CA hash authenticates the cluster to the new node, and its secret authenticates the new node to
+/// the cluster.
 struct JoinToken: Sendable, Equatable, CustomStringConvertible {
     var caHash: String
     /// The public part, which is sent before the join service is verified. It grants access only to the CA certificate.
@@ -24,9 +25,9 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
         self.init(caHash: parts[0], name: parts[1], secret: parts[2])
     }
 
-    /// The name prefix of every token whose join service has its own certificate. The token, not the server, determines
-    /// how the server is verified, so an impostor cannot force a downgrade. Earlier versions treat the prefix as random
-    /// digits.
+    /// The prefix of the token's name if the join service has its own certificate. The client decides from this prefix
+    /// how to verify the server, so an impostor server cannot force the weaker verification. Earlier versions treat the
+    /// prefix as random digits.
     static let verifiedServicePrefix = "000002"
 
     var requiresServiceCertificate: Bool { name.hasPrefix(Self.verifiedServicePrefix) }

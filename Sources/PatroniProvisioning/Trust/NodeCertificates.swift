@@ -29,8 +29,8 @@ struct NodeCertificates: Sendable {
     }
     var latestExpiry: WallTime? { periods.compactMap { $0?.end }.max() }
 
-    /// Returns whether a certificate is missing, not yet valid or about to expire. A limit that the CA imposes is
-    /// ignored, because a renewal cannot change it.
+    /// Returns whether a certificate is missing, not yet valid or about to expire. A certificate is not renewed if the
+    /// CA's own validity period is the cause, because a renewal cannot exceed that period.
     func isRenewalDue() throws(NodeError) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
         return periods.contains { period in
@@ -48,8 +48,8 @@ struct NodeCertificates: Sendable {
         }
     }
 
-    /// Installs a certificate that another node has signed, together with its key. It must be valid for at least as
-    /// long as the current ones.
+    /// Installs a certificate that another node has signed, together with its key. The new certificate must be valid
+    /// for at least as long as the current certificates.
     func install(_ identity: String) async throws(NodeError) {
         try await host.tools.run(
             ["openssl", "verify"] + Self.verification(name: node.name, address: node.address, layout), input: identity)

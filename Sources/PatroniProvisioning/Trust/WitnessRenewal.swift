@@ -5,11 +5,11 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The witness's part of the renewal. It signs the request with its current key, so no other etcd client can obtain its
-/// certificate.
+/// Requests a new certificate for this witness node. The witness signs the request with its current key, so that no
+/// other etcd client can obtain a certificate in the witness's name.
 struct WitnessRenewal {
-    /// The minimum time between renewals. A renewal does not help if the signer's clock is behind, so it is not
-    /// repeated immediately.
+    /// The minimum time between renewals. If the signing node's clock is behind, a new certificate can again be due for
+    /// renewal, and this interval prevents a renewal loop.
     private static let minimumInterval = Duration.seconds(3600)
     private static let timeout = Duration.seconds(60)
 
@@ -19,8 +19,9 @@ struct WitnessRenewal {
 
     init(_ certificates: NodeCertificates) { self.certificates = certificates }
 
-    /// Performs the next step, and returns true if it installed a new certificate. A witness that an earlier version
-    /// set up holds the CA key, and deletes it only after a database node has signed a request.
+    /// Performs the next step of the renewal, and returns true if it installed a new certificate. A witness that an
+    /// earlier version set up still holds the CA key. Such a witness deletes the key only after a database node has
+    /// signed a certificate for it.
     mutating func advance(_ keys: MaintenanceKeys) async throws(NodeError) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
         let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.minimumInterval } ?? true
@@ -59,7 +60,8 @@ struct WitnessRenewal {
     }
 }
 
-/// A database node's part of the renewal. If several nodes sign the same request, any of the certificates can be used.
+/// Signs the certificate requests of witnesses on a database node. If several nodes sign the same request, the witness
+/// can use any of the certificates.
 struct WitnessSigner {
     private let host: Host
     /// The last rejected request of each member, which is not examined again.

@@ -4,17 +4,19 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The invariant is checked only in the absence of other faults, because a frozen or isolated leader can lose its lock
-/// to another member. It is also skipped if the lock expires before the leader's next HA cycle because it has not been
-/// renewed for a long time, or if the leader's timeline is older than the cluster's was before it became a standby
-/// cluster and no other site has the newer one.
+/// Checks that the standby leader becomes the primary after `promote-cluster`.
+///
+/// The check is skipped in three cases. First, another fault is active, because a frozen or isolated leader can lose
+/// its lock to another member. Second, the leader lock has not been renewed for so long that it expires before the
+/// leader's next HA cycle. Third, the leader's timeline is older than the timeline that the cluster had before it
+/// became a standby cluster, and no other site has that newer timeline.
 struct ClusterPromotionCheck {
     private var isStandbyCluster = false
     private var currentLeader: (name: MemberName, since: Moment)?
     /// The standby leader that must become the primary.
     private var expectedPrimary: (member: Int, since: Moment)?
 
-    /// After this time, a member is certain to have noticed that it is the leader.
+    /// How long after acquiring the leader lock a member is certain to have noticed that it is the leader.
     private static let settlingTime: Duration = .seconds(15)
     /// The longest `loop_wait` that a generated plan uses.
     private static let longestLoopWait: Duration = .seconds(10)

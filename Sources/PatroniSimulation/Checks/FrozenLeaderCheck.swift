@@ -5,13 +5,14 @@ import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// Such a leader does not endanger data, but its cluster accepts no writes.
+/// Detects a leader that keeps the leader lock although its PostgreSQL is frozen. No data is at risk, but the cluster
+/// accepts no writes.
 struct FrozenLeaderCheck {
     /// The leader whose PostgreSQL is frozen, and when that was first observed.
     private var since: (member: Int, at: Moment)?
 
-    /// The time for a status query, a kill and a few HA cycles, in addition to the half `ttl` after which the leader
-    /// steps down.
+    /// A frozen leader steps down after half of `ttl`. This is the additional time allowed for a status query, killing
+    /// PostgreSQL and a few HA cycles.
     static let timeout: Duration = .seconds(60)
 
     /// Returns the leader if it has had enough time to step down.

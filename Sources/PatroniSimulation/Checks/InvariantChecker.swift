@@ -28,7 +28,7 @@ struct InvariantChecker {
     /// A manual failover is allowed to lose commits that the candidate does not have, because the operator chose that.
     private struct ManualFailover {
         var member: Int
-        /// The deadline for the promotion. It is nil while the request is in the DCS.
+        /// The deadline for the candidate's promotion. It is nil while the failover request is still in the DCS.
         var until: Moment?
     }
 
@@ -58,7 +58,8 @@ struct InvariantChecker {
             let isUnsupervised = isUnsupervisedPrimary(member, world)
             if !member.isKillPending, !isUnsupervised { writers += 1 }
             if member.isFencingLifted { isSpared = true }
-            // An agent stops writes shortly before its lease expires, because clocks drift by up to 1%.
+            // Count a lease only if it stays valid for another 2% of `ttl`. An agent stops writes shortly before its
+            // lease expires, because clocks drift by up to 1%.
             if !isUnsupervised, let incarnation = member.incarnation,
                 incarnation.lease.isValid(at: member.clock.local(world.now) + incarnation.timings.ttl / 50)
             {
@@ -78,21 +79,25 @@ struct InvariantChecker {
         }
     }
 
-    /// Returns whether this is a primary without a working agent, which is allowed to accept writes until its lease
-    /// expires. Replicas do not seal against such a leader, but they cannot tell the difference if it is also isolated
-    /// within the same two seconds. It cannot acknowledge these writes, because its commits wait for synchronous
-    /// standbys regardless of later decisions in the cluster. A new agent stops it, but needs a short time to do so.
+    /// Returns whether the member is a primary without a working agent that is allowed to accept writes until its lease
+    /// expires.
+    ///
+    /// Replicas do not start a sealed failover when only the leader's agent has failed. If the leader is also isolated
+    /// within the same two seconds, they cannot distinguish that from a failed host. The old primary cannot acknowledge
+    /// its writes, because its commits wait for synchronous standbys regardless of later decisions in the cluster. A
+    /// restarted agent stops the old primary, but needs a short time to do so.
     private func isUnsupervisedPrimary(_ member: SimulatedMember, _ world: World) -> Bool {
         let isAgentThere =
             member.incarnation.map { incarnation in
                 !incarnation.isFrozen && incarnation.firstDecision.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
         guard !isAgentThere, world.fleet.commitsWait(on: ServerID(member.index)) else { return false }
-        // Without a fencer, nothing stops it after the lease has expired either.
+        // Without a fencer, nothing stops the primary even after its lease has expired.
         return !world.plan.hasFencer || member.fencerDeadline.map { world.now < $0 } ?? false
     }
 
-    /// Returns whether any member is in maintenance mode. Members observe its end at different times.
+    /// Returns whether any member is in maintenance mode. Members notice the end of maintenance mode at different
+    /// times.
     private func isAnyMemberPaused(_ world: World) -> Bool {
         world.dcs.cluster.configuration?.values["pause"] == true
             || world.members.contains { $0.incarnation?.isPaused ?? $0.wasPaused }
@@ -118,8 +123,8 @@ struct InvariantChecker {
         world.trace.log(
             world.now, .member(promotion.server.index),
             "is a primary on timeline \(promotion.timeline) from \(promotion.position) on")
-        // The promotion was requested while the member held the lease, and the server was frozen until another member
-        // became the leader. Invariant 1 covers stopping it.
+        // Skip a promotion that was requested while the member held the lease, but that completed only after another
+        // member was promoted, because the server was frozen. Invariant 1 checks that this late primary is stopped.
         let ordered = promotionRequestTimes.removeValue(forKey: promotion.server.index)
         let isOvertaken = world.fleet.promotions.contains { other in
             guard let ordered, other.server != promotion.server else { return false }
@@ -132,8 +137,9 @@ struct InvariantChecker {
             } ?? false
         if isManual {
             world.fleet.abandonCommitsMissing(on: promotion.server)
-            // The operator has chosen which timeline history is valid, even if the new primary fails before recording
-            // it.
+            // Forget the recorded promotion if the new primary's WAL does not contain it. With a manual failover the
+            // operator chooses which timeline history is valid, even if the new primary fails before it records its
+            // timeline.
             if let recordedPromotion, world.fleet[promotion.server].files?.wal.contains(recordedPromotion) == false { self.recordedPromotion = nil }
         } else if !promotion.lostCommits.isEmpty {
             world.recordViolation(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
@@ -169,14 +175,16 @@ struct InvariantChecker {
         }
     }
 
-    /// The lists in a restored DCS belong to an earlier leader, and the current one replaces them.
+    /// Forgets the last observed successor list. The list in a restored DCS belongs to an earlier leader, and the
+    /// current leader will replace it.
     mutating func dcsWasRestored() { successors = .noSuccessors }
 
-    /// Acknowledged commits are guaranteed to survive as long as the sync key names a leader.
+    /// Validates the new `/sync` key and updates the durability guarantee. Acknowledged commits are guaranteed to
+    /// survive as long as `/sync` names a leader.
     private func syncChanged(_ world: World, _ sync: SyncState) {
         world.fleet.advance(to: world.now)
-        // From here on, only members with the candidate's data can become the leader. Commits that it lacks are no
-        // longer guaranteed, even if the failover does not succeed.
+        // Once `/sync` names the manual failover candidate as leader, only members with the candidate's data can become
+        // the leader. Commits that the candidate lacks are no longer guaranteed, even if the failover does not succeed.
         if let manual = manualFailover, manual.until.map({ world.now < $0 }) ?? true,
             sync.leader == world.members[manual.member].name
         {
@@ -194,8 +202,9 @@ struct InvariantChecker {
         }
     }
 
-    /// A leader treats another name in its successor list as a takeover and steps down, so only a takeover is allowed
-    /// to write one.
+    /// Checks that no other member overwrites the successor list (the replicas that are allowed to take over early)
+    /// while the leader holds the lock. A leader that finds another member as the owner of the list assumes a takeover
+    /// and steps down.
     private mutating func successorsChanged(_ world: World, _ cluster: Cluster) {
         defer { successors = cluster.successors }
         guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
@@ -204,7 +213,8 @@ struct InvariantChecker {
         world.recordViolation(.consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
     }
 
-    /// Disabling synchronous replication ends its durability guarantee, even while the sync key remains.
+    /// Updates the durability guarantee after a configuration change. Disabling synchronous replication ends the
+    /// guarantee, even while the `/sync` key still exists.
     private mutating func synchronousModeChanged(_ world: World, _ cluster: Cluster) {
         world.fleet.advance(to: world.now)
         if world.standbyCluster != nil { syncBeforeDemotion = cluster.sync.version }
@@ -215,7 +225,8 @@ struct InvariantChecker {
         let mode = configuration?.values["synchronous_mode"]
         // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
-        // A former primary that could not be stopped keeps writing, so only the next primary's commits are guaranteed.
+        // A `/sync` key that is unchanged since `demote-cluster` guarantees nothing. A former primary that could not be
+        // stopped keeps writing, so only the next primary's commits are guaranteed.
         let isOutdated = sync.version != nil && sync.version == syncBeforeDemotion
         world.fleet.guaranteesCommits = !sync.isEmpty && isOn && !isOutdated
         if !world.fleet.guaranteesCommits { world.fleet.withdrawGuarantees() }
@@ -259,8 +270,8 @@ struct InvariantChecker {
         checkMaintenanceMode(world, verdict, cycle)
     }
 
-    /// Invariant 10: an asynchronous replica that takes over early is no further behind than an elected one is allowed
-    /// to be.
+    /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
+    /// `maximum_lag_on_failover`, as in a normal election.
     private func checkBoundedLoss(_ world: World, _ incarnation: Incarnation, _ seen: Observation) {
         guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover, case .cluster(let cluster) = seen.dcs,
             let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.wal,
@@ -278,7 +289,8 @@ struct InvariantChecker {
             switch job {
             case .promote: request?.candidate == cycle.observation.me
             case .demote(.graceful): true
-            // Neither a promotion without the leader lock nor a suspended server is a primary that serves clients.
+            // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
+            // pending promotion without the leader lock, and the second stops a suspended server.
             case .demote(.offline): cycle.observation.hasPromotionRequest == true && !cycle.observation.server.isPrimary
             case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.suspendedSince != nil
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
@@ -297,8 +309,8 @@ struct InvariantChecker {
 
     mutating func recordPromotionRequest(_ world: World, _ incarnation: Incarnation) { promotionRequestTimes[incarnation.member] = world.now }
 
-    /// Part of invariant 1: an agent suspends its primary because another member might be the leader, so it must not
-    /// resume it without a lease.
+    /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was
+    /// suspended because another member might have become the leader.
     func checkResume(_ world: World, _ incarnation: Incarnation) {
         let member = world.members[incarnation.member]
         guard world.fleet.acceptsWrites(on: ServerID(incarnation.member)), !incarnation.isPaused,
@@ -342,7 +354,8 @@ struct InvariantChecker {
         world.recordViolation(.clusterRecovers, problem)
     }
 
-    /// The leader must be a primary or, in a standby cluster, must stream from the other site.
+    /// Returns why the leader is unhealthy, or nil if it is healthy. The leader must be a primary or, in a standby
+    /// cluster, must stream from the other site.
     private static func problem(with leader: ServerID, called name: MemberName, _ world: World) -> String? {
         guard let source = world.standbyCluster else {
             guard world.fleet.acceptsWrites(on: leader) else { return "\(name) leads, but accepts no writes" }
@@ -356,8 +369,9 @@ struct InvariantChecker {
             ? nil : "\(name) leads a standby cluster, and does not stream from the other site"
     }
 
-    /// Returns whether the member has WAL that the standby leader lacks while the source is an archive, with which no
-    /// comparison is possible. The member then waits until the operator decides which data to keep.
+    /// Returns whether the standby cluster is fed from a WAL archive and the member has WAL that the standby leader
+    /// lacks. The member cannot compare its WAL with an archive, so it waits until the operator decides which data to
+    /// keep.
     private static func hasDivergedFromArchive(_ member: SimulatedMember, _ leader: ServerID, _ world: World) -> Bool {
         guard world.standbyCluster?.hasServer == false, let theirs = world.fleet[leader].files?.wal,
             let own = world.fleet[ServerID(member.index)].files?.wal

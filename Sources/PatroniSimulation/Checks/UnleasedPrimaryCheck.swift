@@ -3,13 +3,14 @@
 import PatroniHA
 import PatroniSupport
 
-/// Without a fencer, two servers can accept writes for a while if an agent, a server or a disk is frozen. Otherwise an
-/// agent must stop a primary that has no lease.
+/// Checks that a working agent stops a primary that has no lease. The exception is a cluster without a fencer in which
+/// an agent, a server or a disk is frozen: two servers can then accept writes for a while.
 struct UnleasedPrimaryCheck {
     /// For each member, when its server started accepting writes without a lease while its agent could stop it.
     private var unleasedSince: [Moment?]
 
-    /// More time than a working agent needs: the timeouts of a forced stop and of the preceding HA cycle.
+    /// How long a primary is allowed to accept writes without a lease. This exceeds the timeouts of one HA cycle and a
+    /// forced stop combined.
     static let timeout: Duration = .seconds(20)
 
     init(members: Int) { unleasedSince = Array(repeating: nil, count: members) }

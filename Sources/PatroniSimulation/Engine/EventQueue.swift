@@ -1,10 +1,11 @@
-// A binary heap of a history's events, ordered by time. Simultaneous events run in the order in which they were
-// scheduled.
+// A binary heap of scheduled simulation events, ordered by time. Simultaneous events run in the order in which they
+// were scheduled.
 
 import PatroniSupport
 
 struct EventQueue {
-    /// A heap entry. Only these numbers are moved, and the actions stay in their slots.
+    /// A heap entry. It refers to its closure by an index into `actions`, so that reordering the heap moves only
+    /// integers.
     private struct Event {
         var at: Moment
         var number: Int

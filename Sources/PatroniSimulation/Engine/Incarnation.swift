@@ -5,21 +5,23 @@ import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-/// Incarnations are numbered throughout a history, and a restarted agent is a new incarnation of the same member.
+/// One simulated agent process. A restarted agent is a new incarnation of the same member, and incarnations are
+/// numbered throughout a simulation run.
 ///
-/// An agent makes progress only through its ports and timers, and every wait is a ``Ticket``. The tickets of a frozen
-/// incarnation are completed when it thaws. Those of a dead one are all abandoned at once. Its tasks then run to
-/// completion without any effect and with a fast-forwarded clock, so that their memory is released.
+/// An agent makes progress only through simulated I/O and timers, and each of its pending waits is represented by a
+/// ``Ticket``. The tickets of a frozen incarnation are completed when it thaws. When an incarnation dies, all of its
+/// tickets are abandoned at once. Its tasks then run to completion without any effect and with a fast-forwarded clock,
+/// so that their memory is released.
 final class Incarnation {
     let number: Int
     let member: Int
     private(set) var agent: Agent?
     var isDead = false
     var isFrozen = false
-    /// The deliveries that are deferred until the incarnation thaws.
+    /// The results and messages that arrived while the agent was frozen. They are delivered when it thaws.
     private var deferredDeliveries: [() -> Void] = []
     private var tickets = TicketTable()
-    /// The current time as seen by a dead agent.
+    /// The fast-forwarded clock that the tasks of a dead agent read while they run to completion.
     var timeAfterDeath = Moment(nanoseconds: 0)
     var stepsAfterDeath = 0
     let exits: AsyncStream<Void>
@@ -40,8 +42,8 @@ final class Incarnation {
     var firstDecision: Moment?
     /// Whether the operator is stopping the agent.
     var isShutdownRequested = false
-    /// Whether the agent has set `synchronous_standby_names` or read it from a running server. Until then, a start
-    /// writes the operator's configured value.
+    /// Whether the agent has set `synchronous_standby_names` or read it from a running server. While this is false,
+    /// starting PostgreSQL writes the value that the operator configured.
     var hasSynchronousNames = false
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
@@ -65,7 +67,8 @@ final class Incarnation {
 
     func issue(_ number: Int, _ ticket: any AbandonableWait) { tickets.put(ticket, number) }
 
-    /// Removes and returns a ticket, or returns nil if it was already completed or abandoned.
+    /// Removes and returns the pending wait with this ticket number, or returns nil if the wait was already completed
+    /// or abandoned.
     func redeem(_ number: Int) -> (any AbandonableWait)? { tickets.take(number) }
 
     /// Runs the action immediately, or when a frozen incarnation thaws.
@@ -97,8 +100,8 @@ protocol AbandonableWait {
     func abandon()
 }
 
-/// The open tickets. Slots are reused, but ticket numbers always increase, so that a late result never reaches another
-/// ticket.
+/// An agent's pending waits, indexed by ticket number. Slots are reused, but ticket numbers always increase, so that a
+/// late result never completes a different wait.
 private struct TicketTable {
     private var slots: [(number: Int, ticket: (any AbandonableWait)?)] = []
     private var free: [Int] = []

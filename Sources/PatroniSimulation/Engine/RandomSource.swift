@@ -5,8 +5,8 @@ import PatroniSupport
 /// SplitMix64: small, fast, and good enough to choose faults.
 struct RandomSource: RandomNumberGenerator {
     private var state: UInt64
-    /// If true, every draw returns a typical value, so that two runs of a scenario differ only where their decisions
-    /// differ.
+    /// If true, every random draw returns the middle of its range, so that two runs of a scenario differ only where the
+    /// agents' decisions differ.
     var usesTypicalValues = false
 
     init(seed: UInt64) { state = seed }

@@ -1,11 +1,12 @@
-// Caches the configurations of simulated members across all histories with the same settings.
+// Caches the configurations of simulated members across all simulation runs with the same settings.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-/// Parsing and validating a configuration takes longer than simulating a minute.
+/// Caches parsed member configurations, because parsing and validating one takes longer than simulating a minute of
+/// cluster time.
 final class SimulatedConfigurationCache {
     private var layeredByKey: [String: LayeredConfiguration] = [:]
     /// The members' local configurations without dynamic settings, keyed by content. There are only a few distinct
@@ -32,7 +33,8 @@ final class SimulatedConfigurationCache {
         ]
     }
 
-    /// `copy` is the copy of the dynamic configuration in the data directory.
+    /// Returns the member's layered configuration. `copy` is the dynamic configuration as saved in the member's data
+    /// directory.
     func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration? {
         let key = "\(member) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }

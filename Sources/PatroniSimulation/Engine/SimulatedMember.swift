@@ -18,11 +18,12 @@ struct SimulatedMember {
     var tags: JSONObject
     /// The copy of the dynamic configuration in the data directory.
     var savedConfiguration: JSONObject?
-    /// The promise not to follow an old leader, as stored in the data directory.
+    /// The member's seal, as stored in the data directory. A seal is a replica's promise to receive no more WAL from
+    /// the old leader.
     var seal: Seal?
     /// Whether the cluster has had other members, as stored in the data directory.
     var hasHadOtherMembers = false
-    /// The lease that the previous agent persisted for the next one.
+    /// The lease that the previous agent process saved, so that a restarted agent can load it.
     var persistedLease: PersistedLease?
     /// The number of active faults that make PostgreSQL reject the agent's credentials.
     var loginFaultCount = 0
@@ -34,28 +35,30 @@ struct SimulatedMember {
     var incarnation: Incarnation?
     /// False after the operator has stopped the agent.
     var isAgentEnabled = true
-    // Faults can overlap, so they are counted.
+    // The following properties count active faults instead of being Booleans, because faults can overlap.
     var agentDownCount = 0
     var agentFreezeCount = 0
     var serverFreezeCount = 0
-    /// The number of faults that freeze only the server's processes. `killedWhileFrozen` counts those that ended
-    /// because the processes were killed.
+    /// The number of active faults that freeze only the PostgreSQL processes. `killedWhileFrozen` counts the freezes
+    /// that ended early because the processes were killed.
     var processFreezeCount = 0
     var killedWhileFrozen = 0
     var diskStallCount = 0
     /// Whether PostgreSQL has been killed while its processes are still blocked on the disk.
     var isKillPending = false
-    /// The fencer's deadline.
+    /// When the fencer kills this member's primary unless the agent extends the deadline first.
     var fencerDeadline: Moment?
-    /// Whether the fencer's deadline was lifted in maintenance mode, with neither a new lease nor a fencing since.
+    /// Whether the fencer's deadline was removed because of maintenance mode. This is reset when the member gets a new
+    /// lease or is fenced.
     var isFencingLifted = false
     /// Whether the agent has suspended the PostgreSQL processes.
     var isSuspended = false
     /// When the agent is due to suspend PostgreSQL, as reported to the fencer.
     var suspensionDueAt: Moment?
-    /// Whether the fencer has killed the postmaster but not its sessions. Only a mutation causes this.
+    /// Whether the fencer has killed the postmaster but not its sessions. This happens only with a deliberately
+    /// injected bug.
     var isPartiallyFenced = false
-    /// Whether the member's last agent had observed maintenance mode.
+    /// Whether the member's most recent agent process last saw the cluster in maintenance mode.
     var wasPaused = false
     /// The ID of the base backup that is running in the data directory.
     var baseBackupID: Int?
@@ -96,7 +99,7 @@ struct MemberClock {
 
     /// Returns the earliest global time at which this clock shows at least `moment`.
     func global(_ moment: Moment) -> Moment {
-        // Cap the value, because no history lasts longer than a day.
+        // Cap the value at about one day, because no simulation run lasts longer.
         let desired = min(moment.nanoseconds &- origin, 100_000_000_000_000)
         var passed = desired
         while drift != 0, abs(desired - (passed + passed * drift / 1_000_000)) > 1 {

@@ -1,4 +1,4 @@
-// Counts what happened in the histories, as a measure of their coverage.
+// Counts the events in simulation runs (histories), as a measure of their coverage.
 
 struct Statistics {
     var histories = 0

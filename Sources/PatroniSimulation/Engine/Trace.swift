@@ -1,4 +1,4 @@
-// Records a history's events as a hash for comparing runs and, on request, as a readable log.
+// Records the events of a simulation run as a hash for comparing runs and, on request, as a readable log.
 
 import PatroniSupport
 

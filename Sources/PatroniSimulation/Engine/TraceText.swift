@@ -1,4 +1,5 @@
-// How values appear in a replayed history. The texts are explicit, so that renaming a Swift case does not change a trace.
+// How values are printed in the trace of a simulation run. The texts are spelled out, so that renaming a Swift enum
+// case does not change a trace.
 
 import PatroniClusterModel
 import PatroniHA

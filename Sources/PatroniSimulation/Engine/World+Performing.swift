@@ -1,4 +1,4 @@
-// Runs a simulation without agents, for tests of a single port.
+// Runs a simulation without agents, for tests of a single simulated component such as the DCS client.
 
 import CSimulation
 import PatroniDCSCore

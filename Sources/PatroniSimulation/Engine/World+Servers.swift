@@ -31,8 +31,8 @@ extension World {
         notifyAgentOfExit(member)
     }
 
-    /// Simulates SIGKILL. Processes that are blocked on the disk exit only when it responds, but they execute no
-    /// further instruction.
+    /// Simulates SIGKILL. Processes that are blocked on a stalled disk exit only when the disk responds again, but they
+    /// execute no further instruction.
     func sendSIGKILL(_ member: Int) {
         if members[member].isDiskStalled { members[member].isKillPending = true } else { killServer(member) }
     }

@@ -1,4 +1,4 @@
-// The state of one history: the simulated cluster and its scheduled events.
+// The state of one simulation run (a history): the simulated cluster and its scheduled events.
 
 import CSimulation
 import Logging
@@ -10,10 +10,10 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Holds the cluster, its environment and the virtual clock.
+/// Holds the simulated cluster, its environment and the virtual clock.
 ///
-/// This is the only class that tasks share without compiler checks. All tasks of a history run on one thread, which the
-/// queue in CSimulation ensures, so they never access it concurrently.
+/// This is the only class that tasks share without compiler checks. The job queue in CSimulation runs all tasks of a
+/// simulation on one thread, so they never access this class concurrently.
 final class World: @unchecked Sendable {
     let plan: HistoryPlan
     let configurations: SimulatedConfigurationCache
@@ -24,7 +24,7 @@ final class World: @unchecked Sendable {
     var trace = Trace()
     var statistics = Statistics()
     var violation: Violation?
-    /// Whether the history can end early because the rest of it would show nothing new.
+    /// Whether the simulation run can end early because the rest of it would show nothing new.
     var isOver = false
     /// The source of random delays for the network, disks and operators.
     var random: RandomSource
@@ -38,13 +38,13 @@ final class World: @unchecked Sendable {
     var activeFaults = 0
     var site = RemoteSite()
     var checks: InvariantChecker
-    /// Actions that run once, at the next occurrence of their event.
+    /// Pending actions, such as starting a fault. Each action runs once, the next time that its trigger event occurs.
     var triggers: [(on: TriggerEvent, action: () -> Void)] = []
     let startMoment: Moment
     /// The suspended tasks of dead agents that are running to completion.
     private var deadAgentTasks: [UnsafeContinuation<Void, Never>] = []
-    /// The reply handlers of pending requests between members, by request ID. They are not Sendable, so tasks capture
-    /// only the ID.
+    /// The reply handlers of pending requests between members, by request ID. The handlers are not Sendable, so tasks
+    /// capture only the request ID.
     var statusReplyHandlers: [Int: (PeerResponse?) -> Void] = [:]
     var failsafeReplyHandlers: [Int: (FailsafeReply.Response) -> Void] = [:]
     var lastRequestID = 0
@@ -69,7 +69,7 @@ final class World: @unchecked Sendable {
 
     // MARK: Running
 
-    /// Runs the history on the calling thread and releases all resources afterwards.
+    /// Runs the whole simulation on the calling thread and releases all resources afterwards.
     func run() {
         csimulation_enter()
         defer { csimulation_leave() }
@@ -133,7 +133,8 @@ final class World: @unchecked Sendable {
         let due = triggers.filter { $0.on == what }
         guard !due.isEmpty else { return }
         triggers.removeAll { $0.on == what }
-        // A trigger does not interrupt the agent's current step, but it runs before the next one.
+        // Schedule the triggered actions as separate events. They do not interrupt the agent, but they run before the
+        // agent's next event.
         for trigger in due { after(.zero, trigger.action) }
     }
 
@@ -171,7 +172,7 @@ final class World: @unchecked Sendable {
         }
     }
 
-    /// Calls `ring` at `moment` unless the returned ticket is redeemed first.
+    /// Calls `ring` at `moment`. Returns a ticket number, which the caller can redeem to cancel the alarm.
     func setAlarm(_ incarnation: Incarnation, at moment: Moment, _ ring: @escaping @Sendable () -> Void) -> Int {
         let number = incarnation.allocateTicketNumber()
         incarnation.issue(number, SimulatedAlarm(ring: ring))
@@ -191,14 +192,15 @@ final class World: @unchecked Sendable {
         ticket.continuation.resume(returning: value)
     }
 
-    /// Lets a dead agent take one step toward its termination.
+    /// Yields once in a task of a dead agent, so that the task can run to completion and release its memory.
     func stepDeadAgent(_ incarnation: Incarnation) async {
         incarnation.stepsAfterDeath += 1
         if incarnation.stepsAfterDeath > 20_000 {
             // The agent is waiting for an event that only a live agent would cause, so leave it suspended.
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
-        // Task.yield() would move to another thread, because it bypasses the executor hook.
+        // Yield through a continuation. `Task.yield()` would move the task to another thread, because it bypasses the
+        // simulator's executor hook.
         await withUnsafeContinuation { deadAgentTasks.append($0) }
     }
 

@@ -3,11 +3,13 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Some bugs cause harm only if two or three faults occur in a specific order, within time windows that random faults
-/// rarely hit. A chain refers to members by role: 0 is the leader when the chain starts, 1 is the next leader (a
-/// synchronous standby if there is one), and higher numbers are the other members.
+/// An ordered sequence of faults. Some bugs cause harm only if two or three faults occur in a specific order, within
+/// time windows that random faults rarely hit.
+///
+/// A chain refers to members by role: 0 is the leader when the chain starts, 1 is the next leader (a synchronous
+/// standby if there is one), and higher numbers are the other members.
 struct FaultChain {
-    /// The start time, relative to the beginning of the history.
+    /// The start time, relative to the beginning of the simulation run.
     var start: Duration
     var links: [Link]
 
@@ -18,7 +20,7 @@ struct FaultChain {
     }
 
     enum Wait {
-        /// The fault starts this long after the previous link.
+        /// The fault starts this long after the previous fault in the chain started.
         case delay(Duration)
         /// The fault starts this long after the event.
         case until(TriggerEvent, Duration)
@@ -26,7 +28,7 @@ struct FaultChain {
 }
 
 extension FaultChain.Link {
-    /// A fault that begins `delay` after the previous link.
+    /// Creates a fault that starts `delay` after the previous fault in the chain started.
     init(_ fault: Fault, after delay: Duration = .zero, for span: Duration) {
         self.init(wait: .delay(delay), fault: fault, duration: span)
     }
@@ -89,7 +91,8 @@ extension TriggerEvent {
 }
 
 extension FaultChain {
-    /// Generates a chain that suits the settings, or returns nil if this history has none.
+    /// Generates a random fault chain that suits the cluster settings. Returns nil if this simulation run gets no
+    /// chain.
     static func draw(_ source: inout RandomSource, _ dynamic: JSONObject, busy: Duration) -> FaultChain? {
         guard source.chance(30) else { return nil }
         let isSynchronous = dynamic["synchronous_mode"] != nil
@@ -156,7 +159,8 @@ extension FaultChain {
             ]
         case 2: return drawCrashAndRestart(&source)
         default:
-            // The write that names a new synchronous standby takes effect long after that standby has failed too.
+            // The primary's write that adds a new synchronous standby to `/sync` is delayed, and takes effect long
+            // after that standby has failed too.
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
@@ -170,7 +174,8 @@ extension FaultChain {
         }
     }
 
-    /// Generates a chain for clusters with sealed failover, whose replicas take over without waiting for the lease.
+    /// Generates a fault chain for clusters with sealed failover, in which replicas take over without waiting for the
+    /// leader lock to expire.
     static func drawSealing(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let long = source.duration(.seconds(30)...(.seconds(100)))
         let links =
@@ -191,8 +196,9 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
 
-    /// The primary's messages arrive, but it receives none. It is isolated just when it stops relying on the replicas'
-    /// promises.
+    /// Generates a one-way partition: the primary's messages reach the replicas, but it receives no responses. The
+    /// primary is then fully isolated at about the time when the replicas' heartbeat promises (not to take over)
+    /// expire.
     static func drawOneWayPartition(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let span = source.duration(.seconds(2)...(.seconds(8)))
         return FaultChain(
@@ -203,8 +209,9 @@ extension FaultChain {
             ])
     }
 
-    /// One DCS server responds without a quorum. The other members do not take over while they receive the primary's
-    /// heartbeats, regardless of the DCS, so the primary is often cut off from them too.
+    /// Generates a fault chain in which one DCS server keeps responding although it has lost quorum. The chain often
+    /// isolates the primary from the other members too, because they do not take over while they receive its
+    /// heartbeats.
     static func drawHungServer(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
         let hang = Fault.hungDCSServer(ofLeader: isLeaders, led: source.chance(60))
@@ -233,7 +240,7 @@ extension FaultChain {
 }
 
 extension World {
-    /// Starts a chain. Its roles are assigned to members at this time.
+    /// Starts a fault chain. The chain's roles (leader, next leader, others) are resolved to members at this moment.
     func begin(_ chain: FaultChain) {
         let leader = members.firstIndex { $0.name == dcs.cluster.leader?.name } ?? 0
         let others = members.indices.filter { $0 != leader && !members[$0].isSpare }

@@ -2,7 +2,8 @@
 // to replay.
 
 extension HistoryPlan {
-    /// Uses a separate random source, so that older seeds keep their other faults.
+    /// Randomly adds rejected logins and long WAL replays to the plan. It uses a separate random source, so that the
+    /// other faults of existing seeds stay the same.
     mutating func drawAdverseConditions(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1B87_3593_CC9E_2D51)
         func add(_ fault: Fault, atMost longest: Duration) {

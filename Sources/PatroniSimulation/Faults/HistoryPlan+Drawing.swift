@@ -1,4 +1,4 @@
-// Generates the plan of a history from its seed.
+// Generates the plan of a simulation run (a history) from its seed.
 
 import PatroniSupport
 
@@ -19,14 +19,14 @@ extension HistoryPlan {
         // Use a separate random source, so that the length of the quiet period does not affect earlier events.
         var quiet = RandomSource(seed: seed &+ 0x9E37_79B9_7F4A_7C15)
         length = recoveryDeadline + quiet.duration(.seconds(60)...(.seconds(1080)))
-        // Only one history in five runs long enough for effects that appear after a long quiet period. The others end
-        // early, to leave time for more histories.
+        // Only one simulation run in five lasts long enough for effects that appear after a long quiet period. The
+        // other runs end early, to leave time for more runs.
         if quiet.chance(isBrief ? 97 : 80) { earlyExitAfter = quiet.duration(.seconds(30)...(.seconds(120))) }
         faults = []
         commands = []
         var chains = RandomSource(seed: seed &+ 0x3C6E_F372_FE94_F82B)
         startsTogether = chains.chance(25)
-        // Use a separate random source, so that older seeds keep their faults.
+        // Use a separate random source for sealed failover, so that existing seeds still generate the same faults.
         var sealing = RandomSource(seed: seed &+ 0x6C62_272E_07BB_0142)
         if dynamicConfiguration["synchronous_mode"] != nil, sealing.chance(40), theme != .sealing {
             dynamicConfiguration["sealed_failover"] = false
@@ -60,8 +60,8 @@ extension HistoryPlan {
         }
     }
 
-    /// Adds a hung DCS server to about one history in seven, from a separate random source. A client of that server
-    /// notices the fault when it writes, so the application is often idle.
+    /// Adds a hung DCS server to about one simulation run in seven, using a separate random source. These runs often
+    /// have no application writes, because new LSNs make the leader write to the DCS, which reveals the hung server.
     private mutating func drawHungServer(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1F83_D9AB_FB41_BD6B)
         guard source.chance(15) else { return }
@@ -88,7 +88,7 @@ extension HistoryPlan {
         }
     }
 
-    /// Clocks drift by up to 1%, which is far more than real ones do.
+    /// Generates a member's clock and tags. The clock drifts by up to 1%, which is far more than a real clock does.
     private static func drawMember(_ source: inout RandomSource, _ index: Int) -> MemberPlan {
         var plan = MemberPlan()
         plan.clock.origin = Int64(source.below(1_000_000)) * 1_000_000_000

@@ -5,7 +5,8 @@ import PatroniSupport
 extension HistoryPlan {
     private typealias Link = FaultChain.Link
 
-    /// The seed modulo 4 selects the incident, so that any range of seeds has equally many of each.
+    /// Adds one operational incident to the plan. The seed modulo 4 selects the kind of incident, so that any range of
+    /// seeds covers the four kinds equally.
     mutating func drawIncident(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x7F4A_7C15_2B99_2DDF)
         drawSuccessors(isRequired: false, busy: busy)
@@ -39,7 +40,7 @@ extension HistoryPlan {
         return [Link(.reusedAddresses(0), for: source.duration(.seconds(20)...(.seconds(90))))]
     }
 
-    /// The leader or the synchronous standby changes between the backup and the restore.
+    /// Generates a DCS restore. The leader or the synchronous standby changes between the DCS backup and the restore.
     private static func drawRestore(_ source: inout RandomSource) -> [Link] {
         let restore = DCSRestore(
             isEmpty: source.chance(20),
@@ -51,7 +52,8 @@ extension HistoryPlan {
         ]
     }
 
-    /// One voter has the last commits and has replayed little. The other one lacks them and has replayed more.
+    /// Generates a quorum failover in which one replica has received the last commits but replayed little. The other
+    /// replica lacks those commits but has replayed more.
     private mutating func drawUnreplayedWAL(_ source: inout RandomSource) -> [Link] {
         (dynamicConfiguration["synchronous_mode"], isIdle) = ("quorum", false)
         let long = source.duration(.seconds(50)...(.seconds(100)))

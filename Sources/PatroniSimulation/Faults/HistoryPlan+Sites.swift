@@ -1,12 +1,12 @@
-// Generates histories with two sites, in which the cluster alternates between being a standby cluster and being
+// Generates simulation runs with two sites, in which the cluster alternates between being a standby cluster and being
 // independent.
 
 import PatroniConfiguration
 import PatroniSupport
 
 extension HistoryPlan {
-    /// Uses a separate random source, so that histories without a second site are unaffected. No seed in
-    /// RegressionSeeds.swift that predates this method has a second site.
+    /// Randomly adds a second site to the plan. It uses a separate random source, so that runs without a second site
+    /// are unaffected. No seed in RegressionSeeds.swift that predates this method has a second site.
     mutating func drawSites(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5A17_0BE4_71C3_D039)
         guard isRequired || source.chance(8) else { return }
@@ -33,7 +33,8 @@ extension HistoryPlan {
         }
     }
 
-    /// Synchronous replication takes effect again as soon as the cluster is independent.
+    /// Randomly enables synchronous, quorum or failsafe mode. Synchronous replication takes effect as soon as the
+    /// standby cluster is promoted.
     private mutating func drawReplication(_ source: inout RandomSource) {
         switch source.below(10) {
         case ..<3: dynamicConfiguration["synchronous_mode"] = true

@@ -1,13 +1,14 @@
-// Histories with `sealed_failover: always`.
+// Generates simulation runs with `sealed_failover: always`, which enables fast failover for asynchronous replicas too.
 
 import PatroniSupport
 
 extension HistoryPlan {
-    /// Brief histories with lower seeds do not get this setting, because some of them are regression seeds.
+    /// The first seed for which a run in `brief` mode can get `sealed_failover: always`. Lower seeds must stay
+    /// unchanged, because some of them are regression seeds.
     static let firstSeedWithSuccessors: UInt64 = 10_000_000
 
-    /// Applies the setting to half of the histories, from a separate random source. Synchronous ones get it too,
-    /// because operators can switch the mode.
+    /// Sets `sealed_failover: always` in half of the simulation runs, using a separate random source. Runs with
+    /// synchronous replication get the setting too, because operators can switch the replication mode.
     mutating func drawSuccessors(isRequired: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5BE0_CD19_137E_2179)
         guard isRequired || dynamicConfiguration["sealed_failover"] == nil && source.chance(50) else { return }
@@ -51,7 +52,7 @@ extension FaultChain {
                     Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: source.pick([about, long])),
                     Link(.isolation(0), after: source.duration(.zero...silence), for: long),
                 ]
-            // The takeover is slow, and the primary's own write of the list arrives first.
+            // The replica's takeover is slow, and the primary's write of the successor list reaches the DCS first.
             case 2:
                 [
                     Link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
@@ -70,7 +71,7 @@ extension FaultChain {
                     Link(.serverFreeze(2), after: .seconds(5), for: .seconds(20)),
                     Link(.nodeCrash(0), after: source.duration(.seconds(15)...(.seconds(20))), for: long),
                 ]
-            // A successor becomes unreachable while the leader cannot write to the DCS.
+            // A replica that is listed as a successor becomes unreachable while the leader cannot write to the DCS.
             default:
                 [
                     Link(.dcsPartition(0), for: source.duration(.seconds(2)...(.seconds(15)))),

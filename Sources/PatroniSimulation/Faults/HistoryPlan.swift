@@ -3,7 +3,8 @@
 import PatroniHA
 import PatroniSupport
 
-/// The plan is generated before the history starts, so that it can be printed beforehand and minimized afterwards.
+/// The plan of one simulation run, which is called a history. The plan is generated before the run starts, so that it
+/// can be printed beforehand and minimized afterwards.
 struct HistoryPlan {
     struct MemberPlan {
         var clock = MemberClock()
@@ -17,7 +18,8 @@ struct HistoryPlan {
     var members: [MemberPlan]
     /// The initial dynamic configuration (`bootstrap.dcs`).
     var dynamicConfiguration: JSONObject
-    /// Whether a separate process kills the postmaster at the lease's safe deadline.
+    /// Whether each member has a fencer, a separate process that kills the postmaster shortly before the leader's lease
+    /// expires.
     var hasFencer: Bool
     var faults: [PlannedFault]
     var commands: [PlannedCommand]
@@ -27,7 +29,7 @@ struct HistoryPlan {
     var dcsChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
     var incident: FaultChain?
-    /// Whether a clone keeps running after the original has lost the leader lock.
+    /// Whether a cloned host keeps running after the original host has lost the leader lock.
     var keepsClone = false
     /// Whether the application writes nothing, so that the leader has no new LSN to publish.
     var isIdle = false
@@ -41,13 +43,15 @@ struct HistoryPlan {
     var faultsEnd: Duration
     /// The time from which the cluster must be healthy.
     var recoveryDeadline: Duration
-    /// The length of the history. The cluster must stay healthy until its end, as real clusters are most of the time.
+    /// The total length of the simulation run. The cluster must stay healthy from `recoveryDeadline` until the end,
+    /// which tests the long quiet periods of real clusters.
     var length: Duration
-    /// The history ends early once the cluster has been healthy for this long. If nil, it runs to its full length.
+    /// The simulation run ends early once the cluster has been healthy for this long. If nil, it runs to its full
+    /// length.
     var earlyExitAfter: Duration?
     /// The agents' decision rules. Tests remove some of them.
     var rules = Rules.tables
-    /// A deliberate bug outside the rules.
+    /// A deliberate bug in the agent's I/O, PostgreSQL or the DCS, as opposed to a removed decision rule.
     var injectedBug: InjectedBug?
 
     func end(from begin: Moment) -> Moment { begin + length }
@@ -57,12 +61,12 @@ struct HistoryPlan {
     static let recoveryTimeLimit: Duration = .seconds(240)
 }
 
-/// The kind of history to generate.
+/// The kind of simulation run to generate.
 enum HistoryMode: String, CaseIterable {
     /// All kinds of faults, chosen by the seed.
     case mixed
-    /// The same number of faults in less time. It suits long runs, because quiet minutes cost as much to simulate as
-    /// busy ones.
+    /// Like `mixed`, but with the same number of faults in less simulated time. This suits testing many seeds, because
+    /// quiet minutes cost as much to simulate as busy ones.
     case brief
     case asynchronous
     case synchronous
@@ -71,11 +75,12 @@ enum HistoryMode: String, CaseIterable {
     case pause
     /// The cluster replicates from another site for a while, or from the beginning.
     case standby
-    /// Replicas can take over without waiting for the lease, and faults occur at that moment.
+    /// Sealed failover is enabled, so replicas can take over before the leader lock expires. Faults are timed to hit
+    /// that takeover.
     case sealing
     /// Like `sealing`, but with asynchronous replication (`sealed_failover: always`).
     case successors
-    /// Brief histories that each have one operational incident in addition to their other faults.
+    /// Like `brief`, but each run also has one operational incident, such as a cloned host or a restored DCS.
     case incidents
     /// There are no faults.
     case calm
@@ -84,7 +89,7 @@ enum HistoryMode: String, CaseIterable {
 /// A fault with its start and duration.
 struct PlannedFault {
     var fault: Fault
-    /// The start time, relative to the beginning of the history.
+    /// The start time, relative to the beginning of the simulation run.
     var start: Duration
     var duration: Duration
     /// If set, the fault starts at the first occurrence of this event after `start`.
@@ -96,7 +101,7 @@ struct PlannedCommand {
     var at: Duration
 }
 
-/// The faults that a history can contain. The integer values are member indexes.
+/// The faults that a simulation run can contain. The integer values are member indexes.
 enum Fault: Hashable {
     case agentCrash(Int)
     case agentFreeze(Int)
@@ -110,7 +115,7 @@ enum Fault: Hashable {
     /// The member's requests reach the DCS, but the responses are lost.
     case noResponsesFromDCS(Int)
     case peerPartition(Int)
-    /// The other members receive this member's messages, but none of theirs arrives.
+    /// The other members receive this member's messages, but this member receives no messages from them.
     case noMessagesFromPeers(Int)
     case slowNetwork(Int, Duration)
     case lostRequests(Int, percent: Int)
@@ -120,8 +125,8 @@ enum Fault: Hashable {
     /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
     case dcsOutage(isForgiving: Bool)
     case slowDCS(Duration)
-    /// One DCS server responds without a quorum. It is the server that either the leader or a replica uses. `led` is
-    /// true if it was the leader of the DCS cluster.
+    /// One DCS server keeps responding although it has lost quorum. `ofLeader` selects the DCS server that the Patroni
+    /// leader uses, as opposed to a replica's. `led` is true if the hung server was the leader of the DCS cluster.
     case hungDCSServer(ofLeader: Bool, led: Bool)
     case stalledDisk(Int)
     /// PostgreSQL is running but rejects the agent's credentials.
@@ -132,7 +137,8 @@ enum Fault: Hashable {
     case clone(Int, offline: Duration)
     /// The member is isolated, and members of another cluster respond at the addresses of its peers.
     case reusedAddresses(Int)
-    /// A backup of the DCS is taken when the fault begins, and restored after an outage when it ends.
+    /// A backup of the DCS is taken when the fault begins. When the fault ends, the DCS has an outage and is restored
+    /// from that backup.
     case dcsRestore(DCSRestore)
     /// The replica receives WAL but does not replay it, also after a restart.
     case stalledReplay(Int)

@@ -4,7 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension World {
-    /// Requests and replication connections for the shared name reach the original only.
+    /// Boots the spare host from a copy of the leader's disk. Both hosts then have the same member name, but requests
+    /// and replication connections for that name reach only the original.
     func bootClone(of original: Int, offline: Duration) {
         guard let spare = members.firstIndex(where: \.isSpare), dcs.cluster.leaderName == members[original].name,
             fleet[ServerID(original)].files != nil
@@ -15,8 +16,9 @@ extension World {
         startAgent(spare)
     }
 
-    /// The clone is powered off when the fault ends, and when the original loses the leader lock: a copy that replaces a
-    /// failed member is a restore from a snapshot, for which no commit is guaranteed.
+    /// Powers off the cloned host. This happens when the fault ends, and when the original host loses the leader lock.
+    /// A clone that replaced a failed member would amount to a restore from a snapshot, for which no commit is
+    /// guaranteed.
     func powerOffClone() {
         guard let spare = members.firstIndex(where: { $0.isSpare && $0.isAgentEnabled }) else { return }
         members[spare].isAgentEnabled = false
@@ -33,7 +35,8 @@ extension ModelFleet {
 }
 
 extension SimulatedMember {
-    /// The lease file is not copied, because it is valid for one boot of one host only.
+    /// Copies the original member's configuration and persistent state. The lease file is not copied, because it is
+    /// valid for only one boot of one host.
     fileprivate mutating func copyDisk(of original: SimulatedMember) {
         (configuredAs, tags, seal) = (original.index, original.tags, original.seal)
         (savedConfiguration, hasHadOtherMembers) = (original.savedConfiguration, original.hasHadOtherMembers)

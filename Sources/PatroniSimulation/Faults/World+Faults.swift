@@ -227,9 +227,11 @@ extension World {
             if !members[index].tags.isEmpty, !members[index].isSpare { setTags(index, [:]) }
             if members[index].incarnation == nil { startAgent(index) }
         }
-        // The delay is needed because an outage that ends at the same time might be processed after this event.
+        // End maintenance mode 1 ms later, because a DCS outage that ends at the same time might be processed after
+        // this event.
         after(.milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
-        // After this delay, agents that have just returned have written their state to the DCS.
+        // Wait 20 s before removing an abandoned bootstrap claim, so that agents that have just restarted can write
+        // their state to the DCS first.
         after(.seconds(20)) { self.removeAbandonedInitializeKey() }
         checks.beginConvergenceChecks(self)
     }

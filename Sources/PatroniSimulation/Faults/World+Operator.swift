@@ -61,14 +61,14 @@ extension World {
         incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)
-            // The base backup continues after the request returns. Jobs that the agent starts by itself are subject to
-            // the usual checks.
+            // The operator's request is complete here, although the base backup continues. Any operation that the agent
+            // starts afterwards is subject to the usual invariant checks.
             self.incarnations[number].operatorJobCount -= 1
         }
     }
 
-    /// Removes the bootstrap claim of a member that died while bootstrapping. As in Patroni, the other members cannot
-    /// tell whether it is still working, so the operator runs `patronictl remove`.
+    /// Removes the `/initialize` key of a member that died while bootstrapping. As in Patroni, the other members cannot
+    /// tell whether the bootstrap is still running, so the operator runs `patronictl remove`.
     func removeAbandonedInitializeKey() {
         guard dcs.cluster.initialize == .inProgress, !dcsFaults.isDown,
             !dcs.cluster.members.contains(where: { $0.state == .initializing }),

@@ -4,19 +4,20 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The state of the second site. Its server starts as a primary, and it must become a replica of this cluster before
-/// this cluster can become its standby cluster.
+/// The state of the second site, whose server starts as a primary. Before the simulated cluster can be demoted to a
+/// standby of the second site, that server must first become a replica of the simulated cluster.
 struct RemoteSite {
     static let name: MemberName = "remote"
     /// The `standby_cluster` section as written by `demote-cluster --host remote`.
     static let standbyClusterSection: JSONObject = ["host": .string(name.text), "port": 5432]
-    /// The section as written by `demote-cluster --restore-command false`, which simulates an archive that is always
-    /// empty.
+    /// The `standby_cluster` section as written by `demote-cluster --restore-command false`, which simulates a WAL
+    /// archive that is always empty.
     static let archiveOnlySection: JSONObject = ["restore_command": "false"]
 
     enum SiteRole {
         case primary
-        /// A replica of this cluster's primary that is about to become this cluster's upstream.
+        /// The second site's server replicates from the simulated cluster's primary and is about to take over as
+        /// primary.
         case successor
     }
 
@@ -45,12 +46,13 @@ extension World {
 
     // MARK: Site switchover
 
-    /// `promote-cluster` is rejected if there is no leader.
+    /// Simulates `promote-cluster`, which is rejected if the cluster has no leader.
     func promoteCluster() {
         if dcs.cluster.leader != nil { patchConfiguration(["standby_cluster": nil]) }
     }
 
-    /// The server that takes over from this cluster first becomes its replica.
+    /// Simulates `demote-cluster`. If `toRemote` is true, the second site's server is first re-created as a replica of
+    /// this cluster, so that it can take over.
     func demoteCluster(toRemote: Bool) {
         guard standbyCluster == nil else { return }
         guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archiveOnlySection)]) }

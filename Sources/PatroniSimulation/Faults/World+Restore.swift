@@ -13,11 +13,13 @@ struct DCSRestore: Hashable {
 }
 
 extension World {
-    /// How long an otherwise undisturbed restore is observed for invariant 11.
+    /// How long after a DCS restore the primary must stay in place for invariant 11, provided that no other fault
+    /// occurs.
     private static let observationPeriod = Duration.seconds(20)
 
-    /// Waits for a healthy cluster and then restores the DCS. Agents detect a restore by comparing the DCS with what
-    /// they read before, so an agent that was down or isolated until the restore has no protection to test.
+    /// Waits until the cluster is healthy and then restores the DCS. The wait is necessary because agents detect a
+    /// restore by comparing the DCS with their previous read. An agent that was down or isolated until the restore
+    /// cannot detect it.
     func restoreDCS(_ restore: DCSRestore) {
         guard now + restore.outage + .seconds(45) < startMoment + plan.faultsEnd, let backup = dcsFaults.backup else {
             return

@@ -72,8 +72,8 @@ struct FaultyDCS: DCSClient {
         let old = world.dcs.cluster.successors
         let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
         if bug == .dropsSuccessorsAlone, isShrinking {
-            // The response must take some time, because the leader repeats the write for as long as the DCS shows the
-            // old list.
+            // Delay the fake response. Otherwise the leader would loop without simulated time passing, because it
+            // repeats the write for as long as the DCS shows the old successor list.
             await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
             return .written(nil)
         }

@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Wraps the capabilities of a simulated server that a ``InjectedBug`` can affect, and injects that one mistake.
+/// Wraps a simulated PostgreSQL server and injects one ``InjectedBug`` into the operations that the bug affects.
 struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {
     let inner: SimulatedServer
     let bug: InjectedBug
@@ -26,7 +26,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         var status = await inner.synchronousStatus(by: deadline)
-        // Every replica has already confirmed LSN zero.
+        // Report the primary's LSN as zero, so that every replica appears to have caught up.
         if bug == .confirmedTooEarly { status?.position = .zero }
         return status
     }
@@ -71,7 +71,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await withUnlimitedPermission { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
     }
 
-    /// Runs `body` with a permission that is never cancelled and never expires.
+    /// Runs `body` with a job token that is never cancelled and never expires.
     private func withUnlimitedPermission(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
         let result = await JobToken.$current.withValue(JobToken()) { await Result.of(body) }
         try result.get()

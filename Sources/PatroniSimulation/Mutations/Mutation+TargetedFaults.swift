@@ -1,8 +1,9 @@
-// Fault chains for mutations that cause harm only with timing that occurs in one of thousands of random histories.
+// Targeted fault sequences for deliberate bugs (mutations) that need a timing that only one in thousands of random
+// simulation runs has.
 
 extension Mutation {
-    /// The chains by mutation name. Every history for such a mutation uses its chain, so that detection survives
-    /// changes to the agent.
+    /// The fault chain for each of these mutations, by mutation name. Every simulation run for the mutation uses its
+    /// chain, so that the bug is still detected after the agent's timing changes.
     static var targetedFaults: [String: [FaultChain.Link]] {
         typealias Link = FaultChain.Link
         let long = Duration.seconds(100)
@@ -14,7 +15,8 @@ extension Mutation {
                 Link(wait: .until(.leaderLockAcquired(1), .seconds(1)), fault: .agentFreeze(1), duration: .seconds(95)),
                 Link(wait: .until(.promotionSignalled(1), .zero), fault: .agentFreeze(1), duration: .seconds(10)),
             ],
-            // The primary reconnects to one sealed standby while the other one takes over.
+            // The primary reconnects to a standby that has sealed (promised to receive no more WAL from it), while the
+            // other standby takes over.
             "seal-leaks": [
                 Link(.agentFreeze(0), for: long), Link(.oneWayPartition(from: 0, to: 1), for: long),
                 Link(.isolation(0), for: .milliseconds(2600)),

@@ -3,12 +3,12 @@
 import PatroniHA
 import PatroniPorts
 
-/// One deliberate bug: either removed rules, or a port that violates its contract.
+/// One deliberate bug: either removed decision rules, or a simulated component that violates its contract.
 package struct Mutation: Sendable {
     let name: String
     /// The description of the bug for the table in docs/simulator.md.
     let summary: String
-    /// The mode of the histories that reveal the bug.
+    /// The kind of simulation run that reveals the bug.
     let mode: HistoryMode
     /// The bug is detected if one of these invariants is violated.
     let invariants: Set<Invariant>
@@ -50,14 +50,15 @@ package struct Mutation: Sendable {
         return plan
     }
 
-    /// The names of removed rules that do not exist. A mutation that changes nothing proves nothing.
+    /// The names of rules that this mutation is meant to remove but that do not exist. The set must be empty, because a
+    /// mutation that changes nothing tests nothing.
     var unknownRules: Set<String> {
         guard case .withoutRules(let names) = kind else { return [] }
         return names.subtracting(Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } })
     }
 }
 
-/// A bug outside the rules: in the agent, PostgreSQL or the DCS.
+/// A deliberate bug in the agent's I/O, PostgreSQL or the DCS, as opposed to a removed decision rule.
 enum InjectedBug: Sendable, Equatable {
     /// A leader lock request that receives no response is treated as granted.
     case timeoutTreatedAsSuccess
@@ -79,7 +80,8 @@ enum InjectedBug: Sendable, Equatable {
     case releasesLockBeforeStop
     /// In failsafe mode, a member that does not respond is treated as consenting.
     case timeoutTreatedAsConsent
-    /// In failsafe mode, a member consents but does not record its promise.
+    /// In failsafe mode, a member consents to the primary continuing, but does not record its promise to stay out of
+    /// the leader race.
     case forgetsItsPromise
     /// The promotion happens long after the leader key was checked.
     case promotesLate
@@ -91,24 +93,28 @@ enum InjectedBug: Sendable, Equatable {
     case ignoresCancellation
     /// A member that lost the bootstrap race bootstraps a cluster anyway.
     case bootstrapsAfterLosingRace
-    /// The facts that decided an election never expire, so a leader mistakes its own later reports for another
-    /// member's.
+    /// The observations that decided an election never expire, so a leader mistakes its own later status reports for
+    /// those of another leader.
     case raceNeverEnds
     /// A release of the leader lock is abandoned in transit, and it deletes the key whenever it arrives.
     case strayRelease
-    /// A standby that has sealed continues to receive WAL.
+    /// A standby continues to receive WAL after it has sealed, that is, promised to receive no more WAL from the old
+    /// leader.
     case sealLeaks
     /// A standby that has sealed follows the old leader again without a newer `/sync`.
     case sealBreaks
-    /// A primary without valid promises from its replicas continues to accept writes.
+    /// A primary continues to accept writes after its replicas' heartbeat promises (not to take over) have expired.
     case neverSuspendsPrimary
-    /// Replicas seal on a version of `/sync` that the leader does not rely on.
+    /// Replicas start a sealed failover based on a version of `/sync` that the leader does not rely on.
     case sealsOnAnySyncVersion
-    /// A leader drops an unreachable successor before the DCS has accepted the updated list.
+    /// A leader stops waiting for an unreachable successor (a replica that is allowed to take over early) before the
+    /// DCS has accepted the updated successor list.
     case dropsSuccessorsAlone
-    /// A successor takes over regardless of what the leader has written since it sealed.
+    /// A replica takes over although the leader has written a newer successor list since the replica stopped receiving
+    /// WAL.
     case succeedsOnAnyList
-    /// The fencer's deadline reflects only the lease and not the successors' promises.
+    /// The fencer's deadline reflects only the lease. It ignores that replicas can take over earlier, when their
+    /// heartbeat promises expire.
     case fencesByLeaseAlone
     /// A new agent mistakes a running server for a stopped one.
     case missesRunningServer
@@ -124,11 +130,13 @@ extension Mutation {
     package static let all: [Mutation] =
         race + leading + synchronous + sealing + successors + paused + rejoining + dcs + incidents
 
-    /// The mutations that no known history reveals, either because another mechanism compensates for them or because no
-    /// history has the harmful timing. They prove nothing.
+    /// The names of the mutations that no known simulation run detects, either because another mechanism compensates
+    /// for the bug or because no run has the harmful timing. These mutations are no evidence of the simulator's
+    /// coverage.
     package static let undetected: Set<String> = [
         "acts-unasked",
-        // This one is masked by the jobs' permission checks and by the final step of each election.
+        // This mutation is masked by the cancellation checks in the agent's jobs and by the final step of each
+        // election.
         "keeps-old-sync-key",
     ]
 

@@ -21,8 +21,8 @@ package struct MutationResult: Sendable {
 }
 
 extension Mutation {
-    /// Runs histories with the mutation until one violates one of its invariants. `known` is a seed that has revealed
-    /// it before, and is tried first. No other seed is started after `end`.
+    /// Runs simulations with this mutation until one of the expected invariants is violated. `known` is a seed that has
+    /// revealed the bug before, and is tried first. No other seed is started after `end`.
     package func run(limit: Int? = nil, known: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
         let blueprints = SimulatedConfigurationCache()
         if let known, let invariant = violatedInvariant(known, blueprints) {
@@ -36,11 +36,12 @@ extension Mutation {
         return MutationResult(mutation: self, finding: .missed)
     }
 
-    /// Returns the invariant through which the seed reveals the mutation, if any.
+    /// Returns the invariant that is violated when this seed is run with the mutation, or nil if the seed does not
+    /// reveal the bug.
     private func violatedInvariant(_ seed: UInt64, _ blueprints: SimulatedConfigurationCache) -> Invariant? {
         guard let violation = History.run(plan(seed: seed), configurations: blueprints).violation,
             invariants.contains(violation.invariant),
-            // A history that also fails without the mutation proves nothing.
+            // Ignore a seed that also fails without the mutation, because the violation then has another cause.
             History.run(cleanPlan(seed: seed), configurations: blueprints).violation == nil
         else { return nil }
         return violation.invariant

@@ -15,7 +15,7 @@ struct MutationTable {
     private let path: FilePath
     private let textBeforeTable: Substring
     private let textAfterTable: Substring
-    /// The revealing seed by mutation name.
+    /// The seed that revealed each mutation, by mutation name.
     let seeds: [String: UInt64]
 
     init(in path: FilePath) throws {

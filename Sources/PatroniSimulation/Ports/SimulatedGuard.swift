@@ -41,8 +41,9 @@ struct SimulatedGuard: LeaseGuard {
 
 extension World {
     fileprivate func allowWrites(_ member: Int, until end: Moment?, byLease: Bool) {
-        // In maintenance mode a primary is never stopped. The checks do not count it as a second writer until its next
-        // lease, or until the end of the one HA cycle in which it can renew an expired lease.
+        // In maintenance mode a primary is never fenced. The invariant checks do not count this primary as a second
+        // writer until it gets a new lease, or until the end of the one HA cycle in which it can renew an expired
+        // lease.
         if end == nil, members[member].wasPaused { members[member].isFencingLifted = true }
         if end != nil, byLease { members[member].isFencingLifted = false }
         guard members[member].fencerDeadline != end else { return }

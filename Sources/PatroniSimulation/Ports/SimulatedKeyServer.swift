@@ -17,7 +17,7 @@ struct SimulatedKeyServer: KeyServer {
     var term: Int { trustsSingleServer ? 0 : incarnation.link.electionCount }
     var incarnation: Incarnation { world.incarnations[incarnationID] }
 
-    /// Whether the injected bug is active that trusts the response of any single server.
+    /// Whether this run has the injected bug that makes the client trust any single DCS server without a quorum.
     private var trustsSingleServer: Bool { world.plan.injectedBug == .trustsSingleDCSServer }
     private var quorumReadConsistency: ModelConsistency { trustsSingleServer ? .anyServer : .quorum }
 
@@ -33,7 +33,7 @@ struct SimulatedKeyServer: KeyServer {
         let end = world.members[own.member].clock.global(deadline)
         if audience == .quorum, world.isHung(own.link.server) { await timeOutAndSwitchServer(own, by: end) }
         let server = own.link.server
-        // A cancelled request is no longer awaited, but it might still arrive.
+        // If the task is cancelled, it stops waiting for the response, but the request might still reach the DCS.
         let response: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
             world.sendToDCS(from: own.member, by: end, detour: detour) { [world] arrived in
                 guard arrived else { return world.complete(own, number, ModelDCSResponse<Value>?.none) }
@@ -106,7 +106,7 @@ struct SimulatedKeyServer: KeyServer {
         return written
     }
 
-    /// Fires the triggers for a write, whether or not its response arrives.
+    /// Starts the faults that are waiting for this kind of DCS write, whether or not the write's response arrives.
     private func fireTriggers(_ write: KeyWrite) {
         if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
             world.fireTriggers(.syncWritten(incarnation.member))
@@ -143,12 +143,13 @@ struct SimulatedStream {
     private(set) var isOpen = false
     /// The DCS server that serves the stream.
     private(set) var server = 0
-    /// Whether a message could not be sent. Later ones cannot overtake it, so the connection hangs until it breaks.
+    /// Whether a watch message could not be sent. Later messages cannot overtake it, so the connection hangs until it
+    /// breaks.
     var isStuck = false
     /// When the last message in transit arrives.
     var lastArrival = Moment(nanoseconds: 0)
     private var inbox: [KeyWatchMessage] = []
-    /// The ticket of a waiting reader.
+    /// The ticket number of the task that is waiting for the next message, if there is one.
     private var reader: Int?
 
     mutating func begin(at server: Int) -> Int {
@@ -158,13 +159,15 @@ struct SimulatedStream {
         return number
     }
 
-    /// Adds messages and returns the ticket of a waiting reader.
+    /// Queues the messages. Returns the ticket number of the task that is waiting for a message, so that the caller can
+    /// wake it.
     mutating func receive(_ messages: [KeyWatchMessage]) -> Int? {
         inbox += messages
         return reader.take()
     }
 
-    /// Closes the connection and returns the ticket of a waiting reader.
+    /// Closes the connection. Returns the ticket number of the task that is waiting for a message, so that the caller
+    /// can wake it.
     mutating func end() -> Int? {
         isOpen = false
         return reader.take()

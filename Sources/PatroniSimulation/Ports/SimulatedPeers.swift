@@ -39,7 +39,7 @@ struct SimulatedPeers: PeerClient {
         return heard
     }
 
-    /// Retries the request to all members until each one has responded.
+    /// Sends the failsafe request to all members, and retries until each member has responded or the deadline passes.
     func requestFailsafeConsent(
         _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
@@ -67,7 +67,8 @@ struct SimulatedPeers: PeerClient {
         }
     }
 
-    /// Implements an injected bug: every member that responds consents without making a promise.
+    /// Implements an injected bug: every member that responds gives its failsafe consent without promising to stay out
+    /// of the leader race.
     private func consentWithoutPromise(of circle: [MemberName: String], by deadline: Moment) async -> [FailsafeReply] {
         let members = world.dcs.cluster.members.filter { circle[$0.name] != nil }
         return await status(of: members, by: deadline).map {
@@ -227,7 +228,8 @@ extension World {
 
     func sendFarewell(_ from: Int, _ name: MemberName, of leader: MemberName) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
-        // The connection belongs to the current agent, so a restarted one does not receive the message.
+        // The connection belongs to the recipient's current agent process, so the message is lost if that agent
+        // restarts.
         let life = members[to].incarnation
         send(from: from, to: to) { [self] in
             guard let life, members[to].incarnation === life, !life.isDead, !life.isFrozen, let agent = life.agent else {

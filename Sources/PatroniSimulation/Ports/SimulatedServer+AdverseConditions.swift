@@ -9,10 +9,11 @@ import PatroniSupport
 extension SimulatedServer {
     static let refusal = LoginRefusal(.credentials, "FATAL: password authentication failed")
 
-    /// Neither condition applies in a history with an ``InjectedBug``.
+    /// Whether rejected logins and long WAL replays are simulated. Both are disabled in a run with an ``InjectedBug``.
     private var allowsAdverseConditions: Bool { world.plan.injectedBug == nil }
     var rejectsLogins: Bool { allowsAdverseConditions && world.members[member].loginFaultCount > 0 }
-    /// How long a promotion replays WAL first. The replay continues regardless of what happens to the agent.
+    /// How long a promotion spends replaying WAL before it completes. The replay continues regardless of what happens
+    /// to the agent.
     var replayTime: Duration { allowsAdverseConditions ? world.members[member].replayDuration : .zero }
     var isPromoting: Bool { world.fleet[id].phase.isPromoting }
 

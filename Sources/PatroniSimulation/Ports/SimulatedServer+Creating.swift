@@ -81,8 +81,8 @@ extension SimulatedServer {
         await rewind(from: world.fleet.server(named: leader.name))
     }
 
-    /// There is no way to determine whether a remote primary has written a checkpoint since its promotion, so one is
-    /// requested.
+    /// Rewinds from the remote primary. A checkpoint is always requested first, because there is no way to determine
+    /// whether the remote primary has written one since its promotion.
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
         let other = server(of: remote)
         if let other, !world.fleet.isReachable(other, from: id) || !world.fleet.checkpoint(other, at: world.now) {

@@ -76,7 +76,8 @@ extension SimulatedServer {
         if mode == .immediate, isDiskStalled, !world.fleet[id].isFrozen { world.sendSIGKILL(member) }
         let now = time.now
         let end = deadline ?? now + .seconds(100_000)
-        // Processes stopped by SIGSTOP cannot shut down. Unless the stop is immediate, they get some time to resume.
+        // Processes that were stopped by SIGSTOP cannot shut down. Unless the shutdown mode is immediate, wait a while
+        // for them to resume before killing them.
         let timeout = mode == .immediate ? .milliseconds(250) : StopSupervision.stallTimeout
         let isGone = { world.fleet[id].phase == .stopped }
         if await waitUntil(min(now + timeout, end), isGone) { return recordStop() }
@@ -132,7 +133,8 @@ extension SimulatedServer {
         guard isWritten, world.fleet[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
     }
 
-    /// Each process is signalled separately, so a concurrent suspend and resume can interleave.
+    /// Suspends the PostgreSQL processes in two steps. The real agent signals each process separately, so a concurrent
+    /// suspend and resume can interleave.
     func suspend() async {
         setSuspended(true)
         await uninterruptibleDelay(.microseconds(100)...(.milliseconds(5)))

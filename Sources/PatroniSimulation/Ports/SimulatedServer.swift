@@ -1,4 +1,5 @@
-// A member's PostgreSQL as seen by its agent: the model fleet plus the latency of queries and operations.
+// A member's simulated PostgreSQL as seen by its agent. It adds the latency of queries and operations to the server
+// model in `ModelFleet`.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -36,7 +37,8 @@ struct SimulatedServer: AllServerCapabilities {
         while isDiskStalled, !incarnation.isDead { await world.suspend(incarnation, .milliseconds(500)) }
     }
 
-    /// Checks the job's permission immediately before a change.
+    /// Throws if the agent is dead or the current job's token no longer permits changes. It is called immediately
+    /// before each change.
     func checkPermission(asPrimary: Bool = false) throws(JobFailure) {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
@@ -126,7 +128,7 @@ struct SimulatedServer: AllServerCapabilities {
         }
     }
 
-    /// Returns nil for an archive, which has no server to stream from.
+    /// Returns the model server that a standby cluster streams from, or nil if the source is a WAL archive.
     func server(of remote: StandbyClusterSource) -> ServerID? { remote.hasServer ? world.remote : nil }
 
     // MARK: Synchronous standbys
@@ -174,8 +176,8 @@ struct SimulatedServer: AllServerCapabilities {
     // MARK: Operations with little effect on the model
 
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
-        // The guards are notified of the start of maintenance mode before the files are written. They are notified of
-        // its end during an HA cycle.
+        // Record the start of maintenance mode now, because the real agent notifies the fencer and the watchdog before
+        // it writes the configuration files. They are notified of the end of maintenance mode during an HA cycle.
         if cluster.isPaused { (incarnation.isPaused, world.members[incarnation.member].wasPaused) = (true, true) }
         await world.suspend(incarnation, .milliseconds(5))
         await waitForDisk()

@@ -66,7 +66,7 @@ extension ModelFleet {
         servers[id.index].slots = []
     }
 
-    /// Returns whether a connection from the host of `other` reaches `server` and is accepted.
+    /// Returns whether a connection from the host of `other` reaches `server` and is accepted by it.
     package func isReachable(_ server: ServerID, from other: ServerID) -> Bool {
         servers[server.index].phase.acceptsConnections && !servers[server.index].isFrozen
             && (server == other || areLinked(server.index, other.index))
@@ -109,7 +109,8 @@ extension ModelFleet {
         }
     }
 
-    /// Compares the WAL contents of both servers, provided that the leader still has that WAL.
+    /// Compares the contents of a WAL range on this server and on the leader. The result is unknown if the leader no
+    /// longer has that WAL.
     private func compareWAL(of part: TimelineRange, _ index: Int, _ leader: Int) -> WALComparison {
         guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             servers[leader].oldestRetainedLSN < part.end
@@ -143,8 +144,8 @@ extension ModelFleet {
         return servers[index].files.flatMap { LocalWALEnd(controlData(of: $0)) }
     }
 
-    /// Runs crash recovery in single-user mode. It ends with a checkpoint even on a former replica, and no other server
-    /// has that record.
+    /// Runs crash recovery in single-user mode. Recovery ends with a checkpoint even on a former replica, so the server
+    /// then has a WAL record that no other server has.
     private mutating func recoverInSingleUserMode(_ index: Int) -> Bool {
         guard let files = servers[index].files, servers[index].canWrite, !files.hasBackupLabel else { return false }
         if files.wal.promotionID != servers[index].ownPromotionID {
@@ -159,7 +160,7 @@ extension ModelFleet {
     }
 
     func controlData(of files: ModelFiles) -> ControlData {
-        // In a base backup that was never started, the control data describes its source.
+        // In a base backup that was never started, pg_control still has the state of the source server.
         let isUnstarted = files.hasBackupLabel && files.state == .inProduction
         return ControlData(
             systemIdentifier: files.systemIdentifier, state: isUnstarted ? .startingUp : files.state,

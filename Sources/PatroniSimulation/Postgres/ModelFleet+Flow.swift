@@ -3,8 +3,10 @@
 import PatroniClusterModel
 
 extension ModelFleet {
-    /// Advances all servers to `target`, before which no event must be due. It reads through spans where possible,
-    /// because an array subscript copies the large server value.
+    /// Advances WAL writing and replication on all servers to the time `target`. No internal event must be due before
+    /// `target`.
+    ///
+    /// Servers are read through `span` where possible, because an array subscript copies the large server value.
     mutating func advanceWAL(to target: Int64) {
         let passed = target - now
         guard passed > 0 else { return }
@@ -52,7 +54,7 @@ extension ModelFleet {
     }
 
     /// Returns the LSN up to which PostgreSQL acknowledges commits, or nil if it acknowledges none. If commits are
-    /// synchronous but no standby is named, nothing releases them.
+    /// synchronous but no standby is named, they wait indefinitely.
     func confirmedLSN(_ index: Int, _ position: (ModelSender) -> LSN) -> LSN? {
         guard servers[index].commitsWait else { return LSN(.max) }
         return servers[index].syncRule.isEmpty
@@ -147,8 +149,8 @@ extension ModelFleet {
         else { return }
         let position = min(found, branch.end)
         let writer = branch.promotionID.number
-        // A confirming standby might not have reached the new timeline yet, and there is no commit at the start of a
-        // timeline.
+        // Acknowledge only LSNs beyond the start of this timeline. A standby might still report an earlier LSN, and the
+        // start of a timeline contains no commit.
         guard position > commitLedgers[writer].acknowledged, position > branch.start else { return }
         commitLedgers[writer].acknowledged = position
         if guaranteesCommits, servers[index].isSynchronous, !commitLedgers[writer].isAbandoned {

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension ModelFleet {
-    /// The sizes of WAL records. It matters only that they are not zero.
+    /// The sizes in bytes of the modelled WAL records. The exact values do not matter as long as they are not zero.
     static let checkpointRecordSize: UInt64 = 120
     static let endOfRecoveryRecordSize: UInt64 = 56
 
@@ -57,8 +57,8 @@ extension ModelFleet {
         }
         servers[index].files?.replayed = files.wal.end
         if files.wal.promotionID != servers[index].ownPromotionID {
-            // A replica that starts as a primary without a promotion continues the same timeline with a different
-            // writer.
+            // A former replica that starts as a primary without a promotion keeps its timeline ID. The model still
+            // begins a new WAL branch, because this WAL differs from the old primary's.
             beginBranch(index, files.wal.timeline)
         }
         servers[index].phase = .primary
@@ -74,8 +74,8 @@ extension ModelFleet {
 
     // MARK: Promoting
 
-    /// Starts a promotion to `timeline`. If that is nil, or if the server has already seen an equal or newer timeline,
-    /// it uses the one after the newest that it has seen.
+    /// Starts a promotion to `timeline`. If `timeline` is nil, or if the server has already seen an equal or newer
+    /// timeline, the server uses its newest known timeline ID plus one.
     package mutating func promote(
         _ id: ServerID, to timeline: Timeline? = nil, takes: Duration, at moment: Moment
     ) throws(ModelFailure) {
@@ -121,8 +121,8 @@ extension ModelFleet {
 
     // MARK: Stopping
 
-    /// In fast and smart mode, writes stop immediately and the shutdown checkpoint follows after `takes`. A primary
-    /// then waits for its streaming replicas. A frozen server handles the request when it resumes.
+    /// Starts a shutdown. In fast and smart mode, writes stop immediately and the shutdown checkpoint follows after
+    /// `takes`. A primary then waits for its streaming replicas. A frozen server handles the request when it resumes.
     package mutating func stop(_ id: ServerID, _ mode: StopMode, takes: Duration, at moment: Moment) {
         advance(to: moment)
         guard servers[id.index].canWrite else {
@@ -227,10 +227,11 @@ extension ModelFleet {
 
     // MARK: synchronous_standby_names
 
-    /// Sets synchronous_standby_names. Queries report the new value immediately. The set of standbys that commits wait
-    /// for changes after `takes`, because every server process rereads the configuration by itself. Whether commits
-    /// wait at all changes only when the checkpointer rereads it. The checkpointer is occupied with a checkpoint for
-    /// `busy`, unless its reload is already scheduled.
+    /// Sets synchronous_standby_names, which takes effect in three stages. Queries report the new value immediately.
+    /// The set of standbys that commits wait for changes after `takes`, because every server process rereads the
+    /// configuration by itself. Whether commits wait at all changes only when the checkpointer rereads the
+    /// configuration. A running checkpoint delays that by `busy`, unless the checkpointer's reload is already
+    /// scheduled.
     package mutating func setSynchronousNames(
         _ names: String?, on id: ServerID, takes: Duration = .zero, busy: Duration = .zero, at moment: Moment
     ) throws(ModelFailure) {

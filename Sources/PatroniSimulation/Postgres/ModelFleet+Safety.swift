@@ -1,4 +1,4 @@
-// Detects lost commits, two writers and forks.
+// Detects lost commits, split-brain and forked timelines in the simulated servers.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -20,7 +20,8 @@ extension ModelFleet {
     /// Returns whether commits wait for synchronous standbys, even if none is named.
     package func commitsWait(on id: ServerID) -> Bool { servers[id.index].commitsWait }
 
-    /// Returns whether the server accepts writes. It might still not acknowledge their commits.
+    /// Returns whether the server accepts writes. Their commits might still block while waiting for a synchronous
+    /// standby.
     package func acceptsWrites(on id: ServerID) -> Bool { servers[id.index].phase == .primary }
 
     /// Returns the guaranteed commits that `id` does not have, which would be lost if it became the leader.
@@ -46,8 +47,8 @@ extension ModelFleet {
         for index in servers.indices { servers[index].isSynchronous = false }
     }
 
-    /// Withdraws the guarantee for the commits that `id` lacks, after an operator has made it the leader. This includes
-    /// commits that the former leader acknowledges until it detects the change.
+    /// Withdraws the durability guarantee for the commits that server `id` lacks, after an operator has made it the
+    /// leader. This includes commits that the former leader acknowledges before it detects the failover.
     package mutating func abandonCommitsMissing(on id: ServerID) {
         guard let log = servers[id.index].files?.wal else { return }
         for number in commitLedgers.indices where ModelPromotionID(number) != servers[id.index].ownPromotionID {
@@ -57,8 +58,8 @@ extension ModelFleet {
         }
     }
 
-    /// Guarantees the commits that this server acknowledges from this point on. A leader that has not yet detected that
-    /// synchronous mode was enabled guarantees nothing.
+    /// Marks the server as a synchronous leader, so that the commits it acknowledges from now on must survive a
+    /// failover. Commits on a leader that has not yet noticed that synchronous mode was enabled have no such guarantee.
     package mutating func markSynchronous(_ id: ServerID) { servers[id.index].isSynchronous = guaranteesCommits }
 
     // MARK: Individual commits

@@ -16,12 +16,13 @@ package struct ModelStream: Sendable, Hashable {
 extension ModelFleet {
     package func directory(of id: ServerID) -> DataDirectory {
         let server = servers[id.index]
-        // An agent removes the remains of a killed base backup.
+        // Report an incomplete base backup as an empty directory, because the agent removes such remains.
         if server.hasIncompleteCopy { return .empty }
         return server.files.map { .initialized(controlData(of: $0)) } ?? .empty
     }
 
-    /// A frozen server does not respond. The caller adds the time that it takes to detect that.
+    /// Returns the server's status as the agent would see it. A frozen server is reported as unresponsive immediately,
+    /// and the caller simulates the query timeout.
     package func status(of id: ServerID) -> ServerStatus {
         let server = servers[id.index]
         guard server.hasPostmaster, let files = server.files else { return .stopped }
@@ -50,7 +51,7 @@ extension ModelFleet {
         return progress
     }
 
-    /// A promotion replays all WAL, whether or not replay was stalled.
+    /// Stalls or resumes WAL replay on a replica. A promotion replays all WAL even if replay is stalled.
     mutating func setReplayStalled(_ isStalled: Bool, _ id: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[id.index].replayStalledAt = isStalled ? servers[id.index].files?.replayed : nil
@@ -68,7 +69,8 @@ extension ModelFleet {
         }
     }
 
-    /// Returns nil on a replica and if the server does not respond.
+    /// Returns the primary's synchronous replication status. Returns nil on a replica and if the server does not
+    /// respond.
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
         guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
         return SynchronousStatus(
@@ -98,7 +100,7 @@ extension ModelFleet {
         return log.history.rows.last { $0.timeline < log.timeline }
     }
 
-    /// Returns nil if the server has no history file for that timeline.
+    /// Returns the contents of the timeline's history file, or nil if the server has no history file for that timeline.
     package func history(of timeline: Timeline, on id: ServerID) -> TimelineHistory? {
         guard let log = servers[id.index].files?.wal, log.timeline == timeline else { return nil }
         return log.history

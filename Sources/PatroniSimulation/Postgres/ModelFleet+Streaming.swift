@@ -37,8 +37,9 @@ extension ModelFleet {
         return source
     }
 
-    /// Returns a newer timeline of the upstream, if any. A WAL receiver fetches history files before it requests WAL,
-    /// even if it then receives none, so a later promotion does not reuse a timeline ID.
+    /// Returns the upstream's timeline if it is newer than any that the replica has seen. A WAL receiver fetches
+    /// history files before it requests WAL, even if it then receives no WAL. A later promotion of the replica
+    /// therefore does not reuse that timeline ID.
     func newTimeline(for index: Int) -> Timeline? {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
@@ -99,8 +100,8 @@ extension ModelFleet {
         }
     }
 
-    /// Drops connections that the other end has closed. A server detects that immediately if the network allows it, and
-    /// by its own timeout otherwise.
+    /// Drops replication connections that the other end has closed. A server detects the close immediately if the
+    /// network link works, and otherwise only when its replication timeout expires.
     mutating func dropClosedConnections() {
         for index in servers.indices where !servers[index].isFrozen {
             if let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index,
@@ -115,7 +116,8 @@ extension ModelFleet {
         }
     }
 
-    /// Returns whether all connected replicas have the last record. A stopping primary exits only then.
+    /// Returns whether all connected replicas have flushed the server's last WAL record. A stopping primary waits for
+    /// this before it exits.
     func isReceivedByAll(_ index: Int) -> Bool {
         let end = servers[index].walEnd
         return servers[index].senders.allSatisfy { $0.flushed >= end }

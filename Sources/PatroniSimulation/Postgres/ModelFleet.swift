@@ -4,8 +4,10 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Every change takes the current time as an argument. Between two changes all LSNs advance at constant rates, so the
-/// state is computed only at events such as a retry, a timeout or the end of a start.
+/// All simulated PostgreSQL servers of a cluster.
+///
+/// Every mutating method takes the current time as an argument. Between two changes all LSNs advance at constant rates,
+/// so the state is computed only at events such as a retry, a timeout or the end of a server start.
 package struct ModelFleet: Sendable {
     /// One direction of the network link between two servers.
     struct Link: Sendable {
@@ -17,13 +19,13 @@ package struct ModelFleet: Sendable {
     package let settings: ModelSettings
     var links: [Link]
     package internal(set) var now: Int64 = 0
-    /// For each writer, the LSN up to which its commits are acknowledged.
+    /// The LSN up to which each primary's commits are acknowledged, indexed by the number of its promotion ID.
     var commitLedgers: [CommitLedger] = []
     /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
     package var guaranteesCommits = false
     package internal(set) var promotions: [ModelPromotion] = []
-    /// The cases in which a replica requested WAL that only appears to continue its own. Real PostgreSQL would have
-    /// mixed the two.
+    /// The cases in which a replica streamed WAL whose timeline IDs and LSNs matched its own WAL but whose contents had
+    /// diverged. Real PostgreSQL would have mixed the two.
     package internal(set) var mixedWALEvents: [ModelMixedWAL] = []
     var connectionCount = 0
     var databaseCount = 0
@@ -35,7 +37,7 @@ package struct ModelFleet: Sendable {
     struct CommitLedger: Sendable {
         var acknowledged = LSN.zero
         var guaranteed = LSN.zero
-        /// Whether an operator has promoted another server that did not have all of these commits.
+        /// Whether an operator has promoted another server that did not have all of this primary's commits.
         var isAbandoned = false
     }
 
@@ -183,7 +185,7 @@ package struct ModelFleet: Sendable {
         return nextPhaseEvent(id.index).map { Moment(nanoseconds: max($0.at, now)) }
     }
 
-    /// Recomputes the order in which WAL flows.
+    /// Recomputes `flowOrder`, so that each upstream is processed before its replicas.
     mutating func updateFlowOrder() {
         var remaining = Array(servers.indices)
         var sorted: [Int] = []
@@ -208,7 +210,7 @@ package struct ModelPromotion: Sendable, Hashable {
     package var timeline: Timeline
     package var position: LSN
     package var promotionID: ModelPromotionID
-    /// The latest promotion in the cluster, if the promoted server's WAL does not contain it.
+    /// The previous promotion in the cluster, if the promoted server's WAL does not contain it. Otherwise nil.
     package var missedPromotion: ModelPromotionID?
     /// The guaranteed commits that the new primary does not have.
     package var lostCommits: [LostCommits]

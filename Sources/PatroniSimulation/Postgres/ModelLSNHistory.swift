@@ -1,4 +1,4 @@
-// The recent end LSNs of a server's WAL, which other servers observe with the network delay.
+// The recent end LSNs of a server's WAL. They let other servers see the LSN from one network delay ago.
 
 import PatroniClusterModel
 

@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-/// A server's index in its fleet.
+/// A simulated server's index in `ModelFleet.servers`.
 package struct ServerID: Sendable, Hashable, CustomStringConvertible {
     package let index: Int
     package init(_ index: Int) { self.index = index }
@@ -13,8 +13,8 @@ package struct ServerID: Sendable, Hashable, CustomStringConvertible {
 package struct ModelSettings: Sendable {
     /// The bytes per second that the application writes to each server that accepts writes.
     package var writeRate: UInt64 = 4096
-    /// How many bytes writes can run ahead of confirmations. Each client waits for its own commit, and the number of
-    /// clients is limited.
+    /// How many bytes of WAL the primary can write beyond what its standbys have confirmed. This is bounded because
+    /// each client waits for its own commit, and the number of clients is limited.
     package var maximumUnconfirmedBytes: UInt64 = 64 * 1024
     /// The bytes per second at which a replica catches up.
     package var catchUpRate: UInt64 = 50_000_000
@@ -25,13 +25,13 @@ package struct ModelSettings: Sendable {
     /// wal_keep_size.
     package var walKeepSize: UInt64 = 128 << 20
     package var version = 150_018
-    /// Whether the status of a replica without a received LSN includes the end of its `pg_wal`.
+    /// Whether a replica that has no received LSN reports the end of the WAL in its `pg_wal` directory.
     package var scansLocalWAL = true
 
     package init() {}
 }
 
-/// The contents of the data directory, as far as decisions depend on them.
+/// The parts of a simulated data directory that the agent's decisions depend on.
 package struct ModelFiles: Sendable, Hashable {
     package var systemIdentifier: SystemIdentifier
     package var state: ControlState
@@ -142,30 +142,32 @@ package struct ModelServer: Sendable {
     /// Whether the directory contains an incomplete base backup.
     package internal(set) var hasIncompleteCopy = false
     package internal(set) var phase = ServerPhase.stopped
-    /// Whether the server is frozen by SIGSTOP or with its host. It then does nothing and does not respond.
+    /// Whether the server is frozen, either by SIGSTOP or because its whole host is frozen. A frozen server does
+    /// nothing and does not respond.
     package internal(set) var isFrozen = false
     /// Whether the disk is stalled, so that nothing can be written.
     package internal(set) var isDiskStalled = false
     /// The LSN that the replica reports as replayed while replay is stalled.
     var replayStalledAt: LSN?
-    /// The new timeline of the current promotion.
+    /// The timeline ID that the agent reserved for the promotion in progress.
     var claimedTimeline: Timeline?
     package internal(set) var upstream: ServerID?
     /// A stop request that takes effect when the server resumes.
     var pendingStop: StopMode?
-    /// The writer of the branch that this server writes as a primary, or nil if another server wrote its WAL.
+    /// The ID of the promotion that made this server a primary, or nil if its WAL came from another server.
     var ownPromotionID: ModelPromotionID?
     /// When the postmaster was started.
     package internal(set) var startedAt: Int64 = 0
     /// The number of starts, which distinguishes one run of the server from the next.
     package internal(set) var startCount = 0
 
-    /// The configured synchronous_standby_names, which queries report immediately. `rule` follows shortly afterwards.
+    /// The configured synchronous_standby_names, which queries report immediately. Commits start using the new value
+    /// shortly afterwards.
     var synchronousNames: String?
     var syncRule = ModelSyncRule.noStandbys
     var pendingSyncRule: (rule: ModelSyncRule, at: Int64)?
-    /// Whether commits wait at all. Only the checkpointer changes it, when it rereads the configuration at
-    /// `checkpointerReloadAt`.
+    /// Whether commits wait for synchronous standbys at all. Only the checkpointer changes this, when it rereads the
+    /// configuration at `checkpointerReloadAt`.
     var commitsWait = false
     var checkpointerReloadAt: Int64?
 

@@ -7,14 +7,14 @@ import PatroniHA
 struct ModelSyncRule: Sendable, Equatable {
     var method = SynchronousNames.Method.first
     var count = 0
-    /// The one-based position of each server in the list, or zero if it is not listed.
+    /// The one-based position of each server in synchronous_standby_names, or zero if the server is not listed.
     var ranks: [Int] = []
 
     static let noStandbys = ModelSyncRule()
 
     init() {}
 
-    /// Fails for a value that PostgreSQL would reject.
+    /// Parses a synchronous_standby_names value. Returns nil for a value that PostgreSQL would reject.
     init?(_ text: String?, servers: [ModelServer]) {
         guard let text, !text.isEmpty else { return }
         guard let names = SynchronousNames(parsing: text) else { return nil }
@@ -38,8 +38,8 @@ struct ModelSyncRule: Sendable, Equatable {
         guard counted.count >= count else { return nil }
         switch method {
         case .first:
-            // Among standbys of equal rank, the one that connected first wins. Senders are in that order, so the sort
-            // must be stable.
+            // Among standbys of equal priority, the one that connected first is synchronous. `senders` is in connection
+            // order, so the sort must be stable.
             var chosen = LSN(.max)
             for place in Self.first(count, of: counted.map(\.rank)) { chosen = min(chosen, counted[place].position) }
             return chosen

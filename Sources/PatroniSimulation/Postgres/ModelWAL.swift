@@ -1,15 +1,16 @@
-// The model of a server's WAL: which writer produced each range, and where the ranges meet.
+// The model of a server's WAL: which promotion produced each LSN range, and where the ranges meet.
 
 import PatroniClusterModel
 
-/// Identifies the promotion that wrote a range of WAL. Unlike PostgreSQL, it distinguishes two promotions that chose
-/// the same timeline ID.
+/// Identifies the promotion after which a range of WAL was written. Unlike a timeline ID, it distinguishes two
+/// promotions that chose the same timeline ID.
 package struct ModelPromotionID: Sendable, Hashable {
     package let number: Int
     package init(_ number: Int) { self.number = number }
 }
 
-/// A sequence of branches. Bootstrapping creates the first, and each promotion adds one.
+/// A server's WAL as a sequence of branches, which are LSN ranges written by one primary. Bootstrapping creates the
+/// first branch, and each promotion adds one.
 package struct ModelWAL: Sendable, Hashable {
     package struct Branch: Sendable, Hashable {
         package var promotionID: ModelPromotionID
@@ -37,7 +38,7 @@ package struct ModelWAL: Sendable, Hashable {
         branches.append(Branch(promotionID: writer, timeline: timeline, start: end, end: end))
     }
 
-    /// Copies `other` up to `position`, which must not precede the end of this WAL.
+    /// Copies the WAL of `other` up to `position`, which must not precede the end of this WAL.
     mutating func adopt(_ other: ModelWAL, upTo position: LSN) {
         if other.branches.count == branches.count {
             extend(to: min(position, other.end))
@@ -46,7 +47,7 @@ package struct ModelWAL: Sendable, Hashable {
         self = other.upTo(position)
     }
 
-    /// Returns the part before `position`. A branch that starts exactly there is excluded.
+    /// Returns the WAL before `position`. A branch that starts exactly at `position` is excluded.
     func upTo(_ position: LSN) -> ModelWAL {
         var cut = self
         while cut.branches.count > 1, cut.currentBranch.start >= position { cut.branches.removeLast() }
@@ -73,8 +74,8 @@ package struct ModelWAL: Sendable, Hashable {
         return true
     }
 
-    /// Returns whether the only difference is the first record of the newest timeline, which contains only the time of
-    /// the promotion.
+    /// Returns whether this WAL differs from `other` only in the first record of its newest timeline. That record
+    /// contains nothing but the time of the promotion.
     func differsOnlyInFirstRecord(from other: ModelWAL, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
         let theirs = other.branches[last]
@@ -82,7 +83,7 @@ package struct ModelWAL: Sendable, Hashable {
             && currentBranch.start == theirs.start && end <= theirs.end && end.rawValue <= currentBranch.start.rawValue + firstRecord
     }
 
-    /// Returns the LSN up to which both are identical.
+    /// Returns the LSN up to which this WAL and `other` are identical.
     func commonEnd(with other: ModelWAL) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
@@ -103,12 +104,12 @@ package struct ModelWAL: Sendable, Hashable {
         return common
     }
 
-    /// Returns whether the same writer started this timeline in both.
+    /// Returns whether the same promotion started `timeline` in this WAL and in `other`.
     func agrees(with other: ModelWAL, on timeline: Timeline) -> Bool {
         branches.last { $0.timeline == timeline }?.promotionID == other.branches.last { $0.timeline == timeline }?.promotionID
     }
 
-    /// Returns whether this WAL contains everything that `writer` wrote up to `position`.
+    /// Returns whether this WAL contains everything up to `position` that the primary with this promotion ID wrote.
     package func contains(_ writer: ModelPromotionID, upTo position: LSN) -> Bool {
         for branch in branches.reversed() where branch.promotionID == writer { return branch.end >= position }
         return false
@@ -116,8 +117,8 @@ package struct ModelWAL: Sendable, Hashable {
 
     package func contains(_ writer: ModelPromotionID) -> Bool { branches.contains { $0.promotionID == writer } }
 
-    /// The contents of PostgreSQL's history file: where each earlier timeline ended, and when its row was written. No
-    /// two promotions happen at the same time.
+    /// The contents of PostgreSQL's timeline history file: the LSN at which each earlier timeline ended. The last row
+    /// also has a promotion time, which is unique for each promotion.
     package var history: TimelineHistory {
         var rows = branches.dropLast().map {
             TimelineHistory.Row(timeline: $0.timeline, switchpoint: $0.end, reason: "no recovery target specified")
@@ -126,8 +127,8 @@ package struct ModelWAL: Sendable, Hashable {
         return TimelineHistory(rows: rows)
     }
 
-    /// Returns whether PostgreSQL would let a replica with this WAL stream from `upstream`. It compares only timeline
-    /// IDs and LSNs, because it cannot distinguish writers.
+    /// Returns whether PostgreSQL would let a replica with this WAL stream from `upstream`. PostgreSQL compares only
+    /// timeline IDs and LSNs, so it cannot distinguish two promotions that chose the same timeline ID.
     func appearsToBePrefix(of upstream: ModelWAL) -> Bool {
         guard let row = upstream.branches.last(where: { $0.timeline == timeline }) else { return false }
         return end <= row.end

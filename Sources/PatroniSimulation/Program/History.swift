@@ -10,7 +10,7 @@ package struct HistoryResult {
 }
 
 enum History {
-    /// Runs the history on the calling thread, which must have no other task.
+    /// Runs one simulation on the calling thread, which must not be running any other task.
     static func run(
         _ plan: HistoryPlan, configurations: SimulatedConfigurationCache, output: ((Moment, TraceSource, String) -> Void)? = nil
     ) -> HistoryResult {

@@ -1,4 +1,5 @@
-// The threads that run histories. Each history needs its own, because it replaces the thread's executor.
+// The threads that run simulations. Each concurrent simulation needs its own thread, because it replaces the thread's
+// executor.
 
 import ArgumentParser
 import PatroniPlatform
@@ -12,7 +13,7 @@ enum HistoryThreads {
         let working = RunningThreadCount()
         for number in 0..<max(1, count) {
             working.count.add(1, ordering: .relaxed)
-            // The tasks of a history need deep stacks, and memory use is not a concern here.
+            // Use a 16 MB stack. Simulation tasks need deep stacks, and memory use is not a concern here.
             let code = DedicatedThread.start(name: "history \(number)", stackBytes: 16 << 20) {
                 work()
                 working.count.subtract(1, ordering: .releasing)

@@ -1,6 +1,6 @@
-// Regression seeds: histories that once violated an invariant. Every test run includes them.
+// Regression seeds: simulation runs that once violated an invariant. Every test run includes them.
 
-/// Identifies a history by its seed and mode.
+/// Identifies a simulation run (a history) by its seed and mode.
 struct HistoryID: Sendable, Hashable {
     var seed: UInt64
     var mode = HistoryMode.mixed
@@ -10,11 +10,12 @@ struct HistoryID: Sendable, Hashable {
     var replayCommand: String { "patroni-simulator \(replayArguments)" }
 }
 
-/// The comment above each seed describes the bug that it revealed. Later changes alter a history, so a seed might no
-/// longer reproduce its bug, but running it is cheap.
+/// The seeds that once revealed a bug, each with a comment that describes the bug. Code changes alter the simulation
+/// run of a seed, so a seed might no longer reproduce its bug, but running it is cheap.
 enum RegressionSeeds {
     static let histories: [HistoryID] = [
-        // A replica wrote `initialize` into an empty DCS, which hid the rollback from the leader.
+        // A replica wrote `/initialize` into a re-created, empty DCS, so the leader did not detect that the DCS had
+        // lost its data.
         HistoryID(seed: 21_003_474, mode: .incidents),
         // Invariant 8 expected a rebooted standby leader to keep its lock.
         HistoryID(seed: 24_001_499, mode: .brief),
@@ -22,7 +23,7 @@ enum RegressionSeeds {
         HistoryID(seed: 38), HistoryID(seed: 3160),
         // A primary whose agent had stopped managing it kept running.
         HistoryID(seed: 995), HistoryID(seed: 1096),
-        // The host that was bootstrapping the cluster failed, and its claim remained in the DCS.
+        // The host that was bootstrapping the cluster failed, and its `/initialize` key remained in the DCS.
         HistoryID(seed: 23517), HistoryID(seed: 25713),
         // A newly started agent waited for its unresponsive primary while there was already a new leader.
         HistoryID(seed: 27010),
@@ -30,7 +31,8 @@ enum RegressionSeeds {
         HistoryID(seed: 16902),
         // A failed stop was not retried.
         HistoryID(seed: 34049), HistoryID(seed: 35623), HistoryID(seed: 44575), HistoryID(seed: 46001),
-        // A renewal after a freeze took the leader lock, which another member had held in the meantime.
+        // An agent that had been frozen renewed its lease and thereby took the leader lock again, although another
+        // member had held the lock in the meantime.
         HistoryID(seed: 36728),
         // An operator's restart turned a clone of the primary into a second primary.
         HistoryID(seed: 76682), HistoryID(seed: 79974),
@@ -38,11 +40,13 @@ enum RegressionSeeds {
         HistoryID(seed: 83234),
         // A leader released its lock while a promotion was in progress.
         HistoryID(seed: 97714),
-        // A newly started agent did not detect that its timeline differed from the recorded one with the same ID.
+        // A newly started agent did not detect that its server's timeline differed from the timeline with the same ID
+        // in the cluster history.
         HistoryID(seed: 46271),
-        // As above, with timelines that started at the same LSN, so that only the promotion time distinguishes them.
+        // Two different timelines had the same ID and started at the same LSN, so that only their promotion times
+        // distinguished them.
         HistoryID(seed: 3_000_008_424),
-        // A replica streamed a newer timeline that did not continue its own.
+        // A replica streamed a newer timeline that was not a continuation of the replica's own WAL.
         HistoryID(seed: 3_000_000_414),
         // WAL that a stopped server had received but not replayed came from another promotion.
         HistoryID(seed: 4_000_006_645),
@@ -53,14 +57,14 @@ enum RegressionSeeds {
         // Bugs in the model: a jump in LSNs was interpolated as a slope, and the first record of a timeline was treated
         // as data.
         HistoryID(seed: 4_000_005_376), HistoryID(seed: 4_000_001_453),
-        // A former leader mistook its own timeline for the recorded one with the same ID.
+        // A former leader mistook its own timeline for a different timeline with the same ID in the cluster history.
         HistoryID(seed: 500_301, mode: .pause),
-        // A primary that an agent found running was stopped, and it then streamed another timeline with the same ID
-        // over its own.
+        // A newly started agent stopped a running primary. That server then streamed a different timeline with the same
+        // ID on top of its own WAL.
         HistoryID(seed: 175, mode: .failsafe),
         // Only part of a standby cluster's `/sync` was adopted.
         HistoryID(seed: 50_123, mode: .synchronous),
-        // A sealed standby took over although maintenance mode had started in the meantime.
+        // A standby completed a sealed failover although maintenance mode had started in the meantime.
         HistoryID(seed: 302_046, mode: .brief),
         // A suspended primary was resumed when maintenance mode started, although another member had already taken
         // over.
@@ -80,11 +84,11 @@ enum RegressionSeeds {
         HistoryID(seed: 302_926, mode: .brief),
         // A new agent disarmed the fencer before it had stopped the previous agent's primary.
         HistoryID(seed: 419_916, mode: .brief),
-        // An operator chose a member that had not seen the newest timeline. It failed before recording its own, and no
-        // member became the leader again.
+        // An operator failed over to a member that had not seen the newest timeline. That member failed before it
+        // recorded its new timeline, and no member became the leader again.
         HistoryID(seed: 421_038, mode: .brief),
-        // A voter reported its LSN but kept receiving WAL. The old leader's host resumed briefly and had a commit
-        // acknowledged.
+        // A standby reported its LSN in an election but kept receiving WAL. The old leader's host resumed briefly and
+        // had a commit acknowledged.
         HistoryID(seed: 433_801, mode: .brief),
         // A standby that had sealed and then hung reported no LSN, which was treated as the start of the WAL.
         HistoryID(seed: 435_232, mode: .brief),
@@ -94,8 +98,8 @@ enum RegressionSeeds {
         // A bug in the model: a WAL receiver fetches history files even if it receives no WAL, so no promotion reuses a
         // timeline ID.
         HistoryID(seed: 427_828, mode: .brief),
-        // While the DCS was unreachable, a replica kept an upstream whose host had failed, and it later streamed from
-        // the server that started there.
+        // While the DCS was unreachable, a replica kept an upstream whose host had failed. It later streamed from the
+        // server that restarted on that host.
         HistoryID(seed: 450_624, mode: .brief),
         // A suspended primary that its replicas had declared failed was restarted by the operator and accepted writes
         // again.
@@ -103,8 +107,8 @@ enum RegressionSeeds {
         // In maintenance mode, a primary that had been replaced took the leader lock back and stayed suspended while
         // holding it.
         HistoryID(seed: 453_169, mode: .brief),
-        // An agent was frozen during its promotion and never observed itself as a primary. It mistook another timeline
-        // with the same ID for its own.
+        // An agent was frozen during its promotion and never observed its server as a primary. It then mistook a
+        // different timeline with the same ID for the one it had created.
         HistoryID(seed: 466_270, mode: .brief),
         // A bug in the model: a server with a pending immediate stop counted as a writer, because its disk was stalled.
         HistoryID(seed: 508_481, mode: .brief),
@@ -117,8 +121,8 @@ enum RegressionSeeds {
         // An operator's candidate crashed before it became the leader. It was too far behind to try again, and no other
         // member was allowed to take over.
         HistoryID(seed: 743_631, mode: .brief),
-        // The member with more WAL was not in `/failsafe`, so each of the two members left the leader lock to the
-        // other.
+        // The member with more WAL was not listed in `/failsafe`, so each of the two members waited for the other to
+        // take the leader lock.
         HistoryID(seed: 909_863, mode: .brief),
         // An operator reinitialized a member that had just taken over and had not noticed yet, which deleted the newest
         // data.
@@ -131,14 +135,15 @@ enum RegressionSeeds {
         // A write of the synchronous standby list that had received no response took effect after the primary had been
         // started without those standbys.
         HistoryID(seed: 1_556_997, mode: .brief),
-        // The leader of a promoted standby cluster had no agent, and its replicas kept receiving WAL, so each found the
-        // others ahead.
+        // The leader of a promoted standby cluster had no agent. Its replicas kept receiving WAL, so in each election
+        // every replica found another one ahead of it.
         HistoryID(seed: 1_576_984, mode: .brief),
-        // A host resumed, and the response to an old renewal revived its lease. The primary kept writing without its
-        // replicas' promises.
+        // A frozen host resumed, and a late response to an old renewal made its lease appear valid. The primary kept
+        // writing although its replicas' heartbeat promises had expired.
         HistoryID(seed: 45_646, mode: .brief),
-        // Bugs in the model: maintenance mode applies to the guards before the next HA cycle, the fencer acts early, a
-        // replica that is too far behind is not a successor, and a promotion lasts as long as its replay.
+        // These seeds revealed four bugs in the model, which now works as follows. Maintenance mode reaches the fencer
+        // and the watchdog before the next HA cycle. The fencer acts before the lease expires. A replica that is too
+        // far behind is not a successor. A promotion lasts as long as its WAL replay.
         HistoryID(seed: 640_959, mode: .brief), HistoryID(seed: 1_258_609, mode: .brief),
         HistoryID(seed: 1_688_344, mode: .brief), HistoryID(seed: 916, mode: .mixed),
         // A standby cluster was promoted while a member was being rewound to the other site, and that member followed
@@ -156,11 +161,12 @@ enum RegressionSeeds {
         HistoryID(seed: 10_090_247, mode: .brief),
         // A new agent released the leader lock of a replica whose promotion the previous agent had already requested.
         HistoryID(seed: 10_133_307, mode: .brief),
-        // Bugs in the checks: the HA cycle that a primary gets at the end of maintenance mode is not a new lease, and a
-        // manual failover counts before its timeline is recorded.
+        // These seeds revealed two bugs in the invariant checks. The one HA cycle that a primary gets after maintenance
+        // mode ends is not a new lease. A manual failover takes effect before its timeline is recorded.
         HistoryID(seed: 10_101_989, mode: .brief), HistoryID(seed: 10_130_938, mode: .brief),
     ]
 
-    /// Known failures without a fix. Runs report them but do not fail because of them.
+    /// Seeds that still violate an invariant because their bug is not fixed. The simulator reports them, but they do
+    /// not make it fail.
     static let knownFailures: Set<HistoryID> = []
 }

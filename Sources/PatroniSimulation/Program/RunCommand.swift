@@ -1,4 +1,4 @@
-// `patroni-simulator run`: runs many histories, in parallel if `--jobs` is greater than one.
+// `patroni-simulator run`: runs many simulations (histories), in parallel if `--jobs` is greater than one.
 
 import ArgumentParser
 import PatroniPlatform
@@ -42,7 +42,7 @@ struct RunCommand: ParsableCommand {
         if violations > 0 { throw ExitCode(1) }
     }
 
-    /// Maps an index to its history, or to nil if there are no more.
+    /// A function that returns the seed and mode of the n-th simulation run, or nil after the last run.
     private var historyAtIndex: @Sendable (Int) -> HistoryID? {
         if onceFailed { return { $0 < RegressionSeeds.histories.count ? RegressionSeeds.histories[$0] : nil } }
         let (from, mode, count) = (from, mode, histories ?? (budget == nil ? 1000 : .max))
@@ -50,7 +50,7 @@ struct RunCommand: ParsableCommand {
     }
 }
 
-/// A queue of histories that several threads share. Each history runs entirely on one thread.
+/// A queue of simulation runs that several threads share. Each run executes entirely on one thread.
 final class HistoryBatch: Sendable {
     private struct State {
         var next = 0
@@ -62,7 +62,7 @@ final class HistoryBatch: Sendable {
     private let end: Moment?
     private let state = Mutex(State())
 
-    /// No history except the first starts after `end`.
+    /// Creates a batch that starts no new simulation run after `end`. The first run always starts.
     init(_ historyAtIndex: @escaping @Sendable (Int) -> HistoryID?, until end: Moment?) {
         self.historyAtIndex = historyAtIndex
         self.end = end

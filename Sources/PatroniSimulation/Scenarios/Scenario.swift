@@ -4,9 +4,9 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The first line is the question. It is followed by `members 3`, `settings {…}`, `tags beta {…}`, `until 240`, and
-/// timed events such as `60 crash of alpha's machine, for 120 s` or `60 switchover to beta`. The resulting trace is
-/// below a line of dashes.
+/// A parsed scenario file. The first line is the operator's question. It is followed by `members 3`, `settings {…}`,
+/// `tags beta {…}`, `until 240`, and timed events such as `60 crash of alpha's machine, for 120 s` or `60 switchover to
+/// beta`. The resulting trace is below a line of dashes.
 struct Scenario {
     struct ParseError: Error, CustomStringConvertible {
         var description: String

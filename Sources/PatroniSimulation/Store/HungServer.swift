@@ -3,29 +3,30 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A DCS server whose disk hangs, modelled on etcd. Requests that need a quorum receive no response, and all others do.
+/// A DCS server whose disk hangs, modelled on etcd. Requests that need a quorum receive no response, and all other
+/// requests are answered.
 struct HungServer {
     var number: Int
     /// The contents of the DCS when the disk started to hang.
     var dcs: ModelDCS
     var term: Int
-    /// Whether it was the DCS leader and still acts as such. It then renews sessions without the other servers being
-    /// informed.
+    /// Whether this server was the leader of the DCS cluster and still acts as the leader. If so, it renews sessions
+    /// without informing the other DCS servers.
     var wasLeader: Bool
-    /// The fault that causes the hang, and whose end resolves it.
+    /// The fault that caused the hang. The server recovers when this fault ends.
     var fault: Fault
 }
 
 /// Which DCS servers a request requires.
 enum ModelConsistency {
     case quorum
-    /// The DCS leader according to the contacted server.
+    /// The server that the contacted DCS server considers to be the leader of the DCS cluster.
     case leader
-    /// Only the contacted server, in its current state.
+    /// Only the contacted DCS server, whose data might be stale.
     case anyServer
 }
 
-/// A server's response, with its revision and term.
+/// A DCS server's response, with that server's revision and Raft term.
 struct ModelDCSResponse<Value: Sendable>: Sendable {
     var value: Value
     var revision: Int64
@@ -43,7 +44,7 @@ struct DCSLink {
     private(set) var electionCount = 0
     private var highestTerm: Int?
 
-    /// Members start with different servers.
+    /// Connects a member to its initial DCS server. The members are spread over the DCS servers.
     init(member: Int) { server = member % Self.serverCount }
 
     mutating func observeTerm(_ term: Int) {
@@ -63,7 +64,8 @@ struct DCSLink {
 extension World {
     func isHung(_ server: Int) -> Bool { dcsFaults.hung?.number == server }
 
-    /// If `ofLeader` is true, the server that the leader uses hangs. Otherwise one that a replica uses does.
+    /// Starts or ends the hang of one DCS server. If `ofLeader` is true, the hung server is the one that the Patroni
+    /// leader uses. Otherwise it is one that a replica uses.
     func setHung(_ fault: Fault, ofLeader: Bool, led: Bool, _ isOn: Bool) {
         guard isOn else {
             guard dcsFaults.hung?.fault == fault else { return }

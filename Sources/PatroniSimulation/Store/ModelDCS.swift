@@ -9,7 +9,7 @@ import PatroniSupport
 struct ModelDCS {
     private var keys: [String: StoredKey] = [:]
     private var creationRevisions: [String: Int64] = [:]
-    /// The last change of every key, including deleted ones, for streams that start later.
+    /// The last change of every key, including deleted keys, for watches that start from an earlier revision.
     private var lastEvents: [String: KeyEvent] = [:]
     private(set) var revision: Int64 = 1
     private(set) var sessions: [Int: Session] = [:] {

@@ -13,12 +13,13 @@ struct ModelDCSFaults {
 
     /// The DCS server that responds without a quorum, if any.
     var hung: HungServer?
-    /// The contents that a restore brings back.
+    /// The backup of the DCS contents that a later restore reinstates.
     var backup: ModelDCS?
     /// Increases with each election among the DCS servers.
     var term = 1
 
-    /// The requests that arrived during the outage. They are lost if the servers restart.
+    /// The requests that arrived during the DCS outage and are executed when it ends. They are lost if the DCS servers
+    /// restart.
     var bufferedRequests: [() -> Void] = []
 
     var isAnyActive: Bool {

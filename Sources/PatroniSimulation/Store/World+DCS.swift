@@ -11,8 +11,8 @@ extension World {
         random.duration(.microseconds(150)...(.microseconds(900))) + network.delay(from, to)
     }
 
-    /// Calls `arrive` with true when the request arrives. Calls it with false, no earlier than the deadline, if the
-    /// agent cannot determine whether it arrived.
+    /// Simulates sending a request to the DCS. Calls `arrive` with true when the request arrives. Calls `arrive` with
+    /// false, no earlier than the deadline, if the agent cannot determine whether the request arrived.
     func sendToDCS(
         from member: Int, by deadline: Moment, detour: Duration = .zero, _ arrive: @escaping (Bool) -> Void
     ) {
@@ -27,7 +27,8 @@ extension World {
         at(arrival) {
             guard self.dcsFaults.isDown else { return arrive(true) }
             self.at(deadline) { arrive(false) }
-            // Servers that were frozen find requests in their kernel buffers that the agent has already abandoned.
+            // Sometimes buffer the request until the outage ends. A frozen DCS server that resumes finds requests in
+            // its kernel buffers that the agent has already abandoned.
             if self.random.chance(30) { self.dcsFaults.bufferedRequests.append { arrive(true) } }
         }
     }

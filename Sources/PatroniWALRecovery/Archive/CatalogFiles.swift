@@ -1,11 +1,12 @@
-// The files that store the table definitions for preserved WAL.
+// The files that store the table definitions needed to decode the diverged WAL that was preserved before a rewind.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Reads and writes `catalog.json` and the `tables.json` of earlier releases. `tables.json` does not record whether a
-/// definition was valid at the fork, so its tables are used only for comments. All methods block.
+/// Reads and writes `catalog.json`, and also `tables.json`, the format of earlier releases. `tables.json` does not
+/// record whether a definition was valid when the timelines diverged, so changes to its tables are output only as SQL
+/// comments. All methods block.
 struct CatalogFiles: Sendable {
     static let catalogFile = "catalog.json"
     private static let legacyFile = "tables.json"

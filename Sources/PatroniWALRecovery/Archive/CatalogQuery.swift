@@ -1,12 +1,13 @@
-// Reads the definitions that the decoder needs from the system catalogs of a running server.
+// Reads table and type definitions from the system catalogs of a running server. They are needed to decode the row
+// changes in diverged WAL.
 
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
 
-/// Queries a server on the new timeline, whose catalogs might have changed since the fork. The `xmin` of each catalog
-/// row shows whether the row has changed.
+/// Queries the catalogs of a server on the new timeline. The definitions there might have changed since the timelines
+/// diverged (the fork). The `xmin` of each catalog row shows whether the row was changed after the fork.
 struct CatalogQuery {
     /// SQL that makes names schema-qualified and all text UTF-8.
     static let sessionSetup = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
@@ -44,7 +45,8 @@ struct CatalogQuery {
         return values.count == rows.count ? values : nil
     }
 
-    /// PostgreSQL raises an error for a byte that has no character, so each byte needs its own query.
+    /// Returns the characters for the bytes 128 to 255 of a single-byte encoding. Each byte needs its own query,
+    /// because PostgreSQL raises an error for a byte that has no character.
     private func characters(of encoding: String) async throws(SQLError) -> [String] {
         let query =
             "SELECT c FROM convert_from($1, $2) c WHERE convert_to(convert_from(convert_to(c, 'UTF8'), 'UTF8'), $2) = $1"
@@ -65,7 +67,9 @@ struct CatalogQuery {
         "CASE \(column) WHEN 'c' THEN 1 WHEN 's' THEN 2 WHEN 'i' THEN 4 ELSE 8 END"
     }
 
-    /// Frozen rows keep their `xmin`, which can appear to be in the future after a wraparound.
+    /// Returns a SQL condition that is true if the catalog row was last changed before the timelines diverged. A row
+    /// whose `xmin` appears to be in the future also counts as older, because frozen rows keep their `xmin` across a
+    /// wraparound.
     private static func beforeForkCondition(_ alias: String, forkXID: String = "$3") -> String {
         "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age(\(forkXID)::xid), false)"
     }
@@ -115,7 +119,8 @@ struct CatalogQuery {
          FROM pg_attribute t WHERE attrelid = c.oid AND attnum > 0 AND c.relkind IN ('r', 'm') AND c.oid >= 16384) a
         """
 
-    /// PostgreSQL 13 has no column `rngmultitypid`.
+    /// A SQL expression for the type that a domain, array, range or multirange is based on. It reads `rngmultitypid`
+    /// through JSON, because PostgreSQL 13 does not have that column.
     private static let innerType = """
         CASE WHEN t.typtype = 'd' THEN t.typbasetype WHEN t.typoutput = 'array_out'::regproc THEN t.typelem
          ELSE coalesce((SELECT rngsubtype FROM pg_range r

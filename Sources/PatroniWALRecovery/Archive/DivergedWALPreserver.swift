@@ -30,8 +30,8 @@ package struct DivergedWALPreserver: Sendable {
         LostWALRepository(data: server.files.dataDirectory, wal: server.files.walDirectory, directory: server.settings.lostWAL.directory)
     }
 
-    /// Analyzes and preserves the WAL after `fork`. `names` is a connection to a server that has the cluster's
-    /// catalogs. The local server must be stopped.
+    /// Analyzes and preserves the WAL that the local server wrote after it diverged at `fork`. The connection string
+    /// identifies a server whose catalogs supply the table names. The local server must be stopped.
     package func preserve(_ fork: Fork, catalogServer: ConnectionString) async -> DivergedWAL {
         var divergedWAL = DivergedWAL(member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
         divergedWAL.systemIdentifier = fork.systemIdentifier
@@ -57,8 +57,8 @@ package struct DivergedWALPreserver: Sendable {
             let known = await TableNames.fetch(catalogServer, for: rows, by: time.now + .seconds(10), time: time)
             divergedWAL.problems += known.problems
             divergedWAL.hasTableNames = known.problems.isEmpty
-            // Rewritten system catalogs are indistinguishable from user tables until their names are resolved, so the
-            // rows are counted again.
+            // Count the rows again if any relation files turned out to be rewritten system catalogs. Before their names
+            // were resolved, those files were indistinguishable from user tables.
             let catalogFiles = known.rewrittenCatalogFiles
             if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) { rows = better.rows }
             divergedWAL.loss = LossSummary(rows, known)
@@ -66,12 +66,13 @@ package struct DivergedWALPreserver: Sendable {
         } else if found.problems.isEmpty {
             divergedWAL.loss = LossSummary()
         }
-        // If no transactions were found but the WAL was not read to its end, the loss is unknown and the WAL is
-        // preserved.
+        // Copy the WAL unless it is certain that nothing was lost. If no transactions were found but the WAL was not
+        // read to its end, the loss is unknown, so the WAL is also copied.
         return await write(divergedWAL, divergedWAL.loss?.isEmpty == true ? nil : found, tables)
     }
 
-    /// Records that nothing was lost, if the primary of timeline 1 was itself promoted to the next timeline.
+    /// Records that no transactions were lost when the primary of timeline 1 restarted and was itself promoted to the
+    /// next timeline. Does nothing if the timeline history shows any other case.
     func recordLosslessRestart() async {
         let wal = server.files.walDirectory
         guard let rows = await offPool({ HistoryFile.newest(in: wal)?.history.rows }), let first = rows.first,
@@ -82,9 +83,9 @@ package struct DivergedWALPreserver: Sendable {
         _ = await write(divergedWAL, nil)
     }
 
-    /// Resolves the table names that could not be fetched from the leader. `names` is a connection to the local server,
-    /// which has the cluster's catalogs by this time. This also adds table definitions to WAL that an earlier release
-    /// preserved.
+    /// Adds table names to the records of diverged WAL for which the names could not be fetched from the leader.
+    /// `names` is the connection string for the local server, which has the cluster's catalogs after it has rejoined.
+    /// This method also adds table definitions to WAL that an earlier release preserved.
     func resolvePendingNames(_ names: ConnectionString) async {
         let kept = repository
         let pending = await offPool {
@@ -145,7 +146,8 @@ package struct DivergedWALPreserver: Sendable {
 
     // MARK: Storage
 
-    /// Stores the tail. `found` is nil if there is no WAL worth preserving.
+    /// Stores the record of the diverged WAL and copies its segments. `found` is the result of scanning the WAL, or nil
+    /// if there is no WAL worth preserving.
     private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async -> DivergedWAL {
         let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
         let permission = JobToken.current
@@ -206,8 +208,8 @@ package struct DivergedWALPreserver: Sendable {
 }
 
 extension DivergedWAL {
-    /// Returns whether this record has at least as much information as `other`, which is a later scan of the same WAL
-    /// tail.
+    /// Returns whether this record has at least as much information as `other`, which comes from a later scan of the
+    /// same diverged WAL.
     fileprivate func isAtLeastAsComplete(as other: DivergedWAL) -> Bool {
         guard loss != nil else { return other.loss == nil }
         if other.loss == nil { return true }

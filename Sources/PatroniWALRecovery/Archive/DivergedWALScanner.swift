@@ -11,10 +11,11 @@ struct DivergedWALScanner: Sendable {
     let fork: LSN
     /// A lower bound for the end of the server's WAL.
     var minimumEnd = LSN.zero
-    /// The deadline for counting rows. If it passes, the result reports what was omitted.
+    /// The deadline for counting rows. If it passes, counting stops, and the result reports the LSN that was reached.
     let deadline: Moment
     let time: any TimeSource
-    /// The job's token, which is polled so that a cancelled job stops promptly.
+    /// The cancellation token of the background job that runs the scan. It is polled so that a cancelled job stops
+    /// promptly.
     var jobToken = JobToken()
 
     private var shouldStop: Bool { jobToken.isCancelled || time.now >= deadline }
@@ -23,8 +24,9 @@ struct DivergedWALScanner: Sendable {
     /// incomplete.
     private func knownEnd() -> LSN { max(fork, minimumEnd, wal.endOfLastRecord(from: fork) ?? fork) }
 
-    /// Returns false only if the WAL was read to its known end and no transaction was committed or prepared after the
-    /// fork. This is much faster than counting rows.
+    /// Returns whether a transaction might have been committed or prepared after the timelines diverged. The result is
+    /// false only if the WAL was read to its known end without finding one. This check is much faster than counting
+    /// rows.
     func mayHaveTransactions() -> Bool {
         var reader = WALReader(wal.header, wal, from: fork)
         while let record = reader.next() {
@@ -33,13 +35,13 @@ struct DivergedWALScanner: Sendable {
         return reader.position < knownEnd()
     }
 
-    /// Returns an LSN early enough to cover the transactions that were open at the fork, at most `limit` segments
-    /// before it.
+    /// Returns the LSN at which to start reading, so that the scan covers the transactions that were still open when
+    /// the timelines diverged. The LSN is at most `limit` segments before that point.
     func findScanStart(limit: Int = 64) -> LSN {
         var segment = wal.segment(of: fork)
         var oldest: UInt32?
-        // Under heavy write load, running-transactions records are far apart. The time limit keeps the search from
-        // delaying the rejoin.
+        // Limit the search to 15 seconds, so that it does not delay the member from rejoining the cluster. It can take
+        // long under heavy write load, when running-transactions records are far apart.
         let end = time.now + .seconds(15)
         for _ in 0..<limit where time.now < end {
             let (first, last) = runningTransactions(in: segment)
@@ -64,11 +66,11 @@ struct DivergedWALScanner: Sendable {
         return (first, last)
     }
 
-    /// Counts the transactions after the fork, skipping WAL that cannot be read. `rows.end` is the known end of the
-    /// WAL.
+    /// Counts the transactions committed after the timelines diverged and the rows that they changed, skipping WAL that
+    /// cannot be read. `catalogFiles` lists the files of system catalogs that were rewritten after initdb.
     ///
-    /// The set of relation files lists the system catalogs that were rewritten after initdb. The result contains the
-    /// counts and the reasons why they might be too low.
+    /// Returns the counts in `rows`, and in `problems` the reasons why the counts might be too low. `rows.end` is the
+    /// known end of the WAL.
     func countRows(
         from begin: LSN, catalogFiles: Set<RelationFile> = []
     ) throws(WALReadError) -> (rows: CommittedRows, problems: [String]) {

@@ -1,4 +1,4 @@
-// The entry point of the child process that LossDecoderProcess starts.
+// The entry point of the child process that decodes diverged WAL. `LossDecoderProcess` starts this process.
 
 import Glibc
 import PatroniClusterModel

@@ -58,7 +58,7 @@ package final class LostWALKeeper {
         }
     }
 
-    /// Keeps `tail` in memory for ``losses(by:)`` if it could not be written to disk.
+    /// Keeps `tail` in memory for ``divergedWALRecords(by:)`` if it could not be written to disk.
     package func retainIfUnwritten(_ divergedWAL: DivergedWAL) {
         if !divergedWAL.isPersisted { unwrittenLoss = divergedWAL }
     }

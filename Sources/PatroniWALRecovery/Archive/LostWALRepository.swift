@@ -1,4 +1,5 @@
-// Stores lost WAL and its metadata in one directory per diverged WAL tail, created atomically. All functions block.
+// Stores diverged WAL, which a rewind or reinitialization would destroy, together with its metadata. Each divergence
+// has its own directory, which is created atomically. All functions block.
 
 import Glibc
 import PatroniClusterModel
@@ -7,14 +8,15 @@ import PatroniSupport
 import SystemPackage
 
 struct LostWALRepository: Sendable {
-    /// The candidate root directories. The first writable one is used.
+    /// The directories in which diverged WAL can be stored, in order of preference. The first writable one is used.
     let roots: [FilePath]
 
     static let recordFile = "lost.json"
     private static let unfinishedSuffix = ".unfinished"
 
-    /// If `wal` is a symbolic link, a directory next to its target is the second candidate, because the parent of the
-    /// data directory might not be writable.
+    /// Uses `directory` if it is given, and otherwise a `.lost` directory next to the data directory. If `wal` is a
+    /// symbolic link, a `.lost` directory next to its target is the fallback, because the parent of the data directory
+    /// might not be writable.
     init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             roots = [directory]
@@ -24,14 +26,14 @@ struct LostWALRepository: Sendable {
         }
     }
 
-    /// Returns all readable entries, newest first.
+    /// Returns every stored record of diverged WAL that can be read, with its directory, newest first.
     func all() -> [(folder: FilePath, tail: DivergedWAL)] {
         directories.compactMap { directory in Self.readRecord(in: directory).map { (directory, $0) } }.sorted {
             $0.tail.discardedAt > $1.tail.discardedAt
         }
     }
 
-    /// Returns a placeholder entry for each directory whose record is missing or damaged.
+    /// Returns a placeholder record for each directory whose `lost.json` is missing or damaged.
     func unreadableRecords(member: MemberName) -> [DivergedWAL] {
         directories.compactMap { directory in
             let parts = directory.fileName.split(separator: "-")
@@ -49,7 +51,7 @@ struct LostWALRepository: Sendable {
         guard let bytes = try? FileReading.bytes(directory.appending(recordFile), limit: 64 << 20),
             var divergedWAL = DivergedWAL(json: try? JSON.parse(bytes))
         else { return nil }
-        // The directory might have been moved.
+        // Replace the path stored in the record with the actual path, because the directory might have been moved.
         if divergedWAL.directory != nil { divergedWAL.directory = directory.string }
         return divergedWAL
     }
@@ -78,8 +80,8 @@ struct LostWALRepository: Sendable {
         throw problem ?? FileError("create", roots.first ?? "", Errno(EACCES))
     }
 
-    /// Writes an entry and returns the tail as stored. `files` lists the file names in `wal` and the number of bytes to
-    /// copy from each.
+    /// Stores the diverged WAL and its metadata in a new directory below `root`, and returns the record as it was
+    /// stored. `files` lists the file names in `wal` and the number of bytes to copy from each.
     func write(
         _ divergedWAL: DivergedWAL, _ tables: CatalogFiles?, in root: FilePath, _ files: [(name: String, count: Int)],
         from wal: FilePath,
@@ -114,7 +116,7 @@ struct LostWALRepository: Sendable {
         return divergedWAL
     }
 
-    /// Replaces the metadata of a tail whose WAL is already stored.
+    /// Replaces the metadata and the table definitions of diverged WAL that is already stored.
     static func rewrite(_ divergedWAL: DivergedWAL, _ tables: CatalogFiles, in directory: FilePath) throws(FileError) {
         try tables.write(in: directory)
         try AtomicFile.write(directory.appending(recordFile), divergedWAL.json.text(.spaced) + "\n")
@@ -122,8 +124,8 @@ struct LostWALRepository: Sendable {
 
     // MARK: limits
 
-    /// Removes expired entries, and then the oldest WAL until another `room` bytes fit within `limit`. Returns log
-    /// messages.
+    /// Removes the directories that are older than `days`. Then removes the oldest stored WAL until another `room`
+    /// bytes fit within `limit`. Returns log messages about what was removed.
     func trim(_ limit: Int, days: Int, room: Int = 0, now: WallTime) -> [String] {
         var messages: [String] = []
         var remaining = max(0, limit - room)

@@ -5,15 +5,17 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The restored cluster has the same voters as the old one, and a node serves only one of the two. They can therefore never both
-/// have quorum, in whatever order the nodes are restored. Nodes that restore different files get different cluster IDs, and
+/// Restores an etcd snapshot on one node. The restored etcd cluster has the same voters as the old cluster, and each
+/// node serves only one of these clusters at a time. The old and the restored cluster can therefore never both have
+/// quorum, in whatever order the nodes are restored. Nodes that restore different files get different cluster IDs and
 /// reject each other.
 struct EtcdRestore: Sendable {
     let snapshot: SnapshotFile
     let node: NodeRecord
     /// The addresses of all voters, sorted.
     let voters: [String]
-    /// An ID that is the same on every node that restores the same file with the same voters and attempt number.
+    /// The ID of this restore. It is the same on every node that restores the same file with the same voters and
+    /// attempt number.
     let id: String
 
     private var host: Host { snapshot.host }
@@ -35,7 +37,8 @@ struct EtcdRestore: Sendable {
         (self.snapshot, self.node, self.voters) = (snapshot, node, voters)
     }
 
-    /// Returns whether the member already has the data of this restore. Throws if the ID cannot be used again.
+    /// Returns whether the local etcd member already has the data of this restore. Throws if the same restore was
+    /// applied earlier and its data has since been replaced or lost, because a restore ID cannot be used twice.
     func isComplete() throws(NodeError) -> Bool {
         let journal = try RestoreJournal.read(layout)
         guard journal.completed.contains(id) else { return false }
@@ -45,7 +48,8 @@ struct EtcdRestore: Sendable {
                 + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
     }
 
-    /// Checks everything that can be checked while etcd is running.
+    /// Tests the restore while etcd is still running: checks the free space, starts a private etcd on the snapshot, and
+    /// compares the snapshot with the PostgreSQL cluster.
     func rehearse(in scratch: FilePath, force: Bool) async throws(NodeError) {
         let required = snapshot.size + 2 * EtcdHealth.spaceReserve
         for directory in [scratch, layout.etcdData] {

@@ -16,8 +16,8 @@ struct RestoreCheck: Sendable {
     /// The addresses of nodes whose agent does not respond. This includes other witnesses.
     var unreachable: [String] = []
 
-    /// Returns the reason why the snapshot cannot be restored. `force` only accepts an election in which some nodes do
-    /// not take part.
+    /// Returns the reason why the snapshot cannot be restored, or nil if it can. `force` overrides only one kind of
+    /// reason: that some nodes might not take part in the next leader election.
     func blocker(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
         guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
             return "the snapshot does not contain cluster \"\(scope)\""
@@ -30,7 +30,8 @@ struct RestoreCheck: Sendable {
             return "the snapshot was taken during a major upgrade, which the agents would resume"
         }
         if hasRunningPrimary || force { return nil }
-        // An election can start before these agents have written their member keys.
+        // Refuse if a running agent is not listed in the snapshot, because a leader election could start before that
+        // agent has written its member key.
         let unknown = members.subtracting(snapshot.members).sorted()
         guard unknown.isEmpty else {
             return

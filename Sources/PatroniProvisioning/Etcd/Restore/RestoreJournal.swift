@@ -4,13 +4,14 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A restore's ID determines etcd's cluster and member IDs. It is never used twice on a node, because the member would
-/// lose the votes and log entries that it has acknowledged.
+/// A record of the restore IDs that this node has used. A restore ID determines etcd's cluster and member IDs. A node
+/// must never use the same restore ID twice, because its etcd member would lose the votes and log entries that it has
+/// acknowledged.
 struct RestoreJournal: Sendable, Equatable {
     /// The IDs of the completed restores, oldest first.
     var completed: [String] = []
-    /// While this is set, etcd is not allowed to start, because its data directory might be empty and it could
-    /// bootstrap a second cluster.
+    /// Whether a restore is replacing the etcd data. While this is true, etcd is not allowed to start, because its data
+    /// directory might be empty and it could bootstrap a second cluster.
     var isReplacingData = false
 
     private static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("restores.json") }

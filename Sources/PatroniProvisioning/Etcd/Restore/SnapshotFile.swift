@@ -97,8 +97,8 @@ struct SnapshotFile: Sendable {
         return try result.get()
     }
 
-    /// Reads the cluster's keys. They are matched by suffix, because a witness has no record of the cluster's
-    /// namespace.
+    /// Reads the PostgreSQL cluster's DCS keys from the etcd server at `url`. The keys are matched by suffix, because a
+    /// witness node has no record of the cluster's namespace.
     private func contents(scope: String, at url: String) async throws(NodeError) -> Contents {
         let admin = try EtcdAdmin(host, seedURLs: [url])
         let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]

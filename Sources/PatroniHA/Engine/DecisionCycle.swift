@@ -4,8 +4,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The rule tables in evaluation order. The order is significant: first whether this member can act at all, then the
-/// state of PostgreSQL, then leadership.
+/// The rule tables in evaluation order. The first tables decide whether this member can act at all, the next ones
+/// handle the state of PostgreSQL, and the last ones handle leadership.
 package enum Rules {
     package static let tables: [RuleTable] = [
         InheritedPromotion.table,
@@ -72,8 +72,8 @@ package struct DecisionCycle: Sendable, Hashable {
     package private(set) var facts = CycleFacts()
     private var stepCount = 0
 
-    /// More steps than any HA cycle needs. Exceeding this means that a rule does not recognize the effect of its own
-    /// action.
+    /// The limit on decisions in one HA cycle, which is higher than any cycle needs. A cycle exceeds it only if a rule
+    /// does not recognize the effect of its own action and keeps repeating it.
     package static let maximumSteps = 40
 
     package init(_ observation: Observation, _ ruleState: RuleState) {
@@ -87,7 +87,8 @@ package struct DecisionCycle: Sendable, Hashable {
     /// Returns the next decision.
     package mutating func next() -> RuleVerdict { next(Rules.tables) }
 
-    /// Returns the next decision using other tables, for tests and simulations that remove rules.
+    /// Returns the next decision from the given rule tables instead of the standard ones. Tests and simulations use
+    /// this to remove rules.
     package mutating func next(_ tables: [RuleTable]) -> RuleVerdict {
         stepCount += 1
         if stepCount > Self.maximumSteps { return RuleVerdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps") }
@@ -98,7 +99,8 @@ package struct DecisionCycle: Sendable, Hashable {
         return verdict
     }
 
-    /// Records the result of a step and the current time, because the lease keeps running during the step.
+    /// Records the result of a query or action. It also advances the cycle's clock to `now`, because the lease keeps
+    /// running down during the step.
     package mutating func record(_ result: StepResult, at now: Moment? = nil) {
         if let now { observation.now = max(now, observation.now) }
         switch result {
@@ -128,7 +130,8 @@ package struct DecisionCycle: Sendable, Hashable {
                 ruleState.recordJobStart(job, at: observation.now)
                 observation.job = RunningJob(job: job, since: observation.now)
             }
-            // Flight records from older versions do not contain the outcome.
+            // Assume that the job ended as cancelled, because flight records from older versions do not contain the
+            // outcome of a cancelled job.
             if action == .cancelJob { recordJobEnd(.cancelled) }
         case .ended(let action, let outcome):
             facts.performedActions.append(action)

@@ -18,11 +18,12 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var startingSince: Moment?
     /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
-    /// The replayed LSN during a promotion, and when it last advanced.
+    /// The LSN that PostgreSQL has replayed during a promotion, and when that LSN last advanced.
     package private(set) var replayProgress: ReplayProgress?
     /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
     package var raceBackoffUntil: Moment?
-    /// The leader and timeline that this member last followed. If either changes, the local WAL might have diverged.
+    /// The leader and timeline that this member last followed. If the leader or the timeline changes, the local WAL
+    /// might have diverged.
     package var lastFollowed: LeaderTimeline?
     /// The leader and timeline that this replica last streamed from.
     package var lastStreamed: LeaderTimeline?
@@ -37,21 +38,25 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var rewindPostponedAt: Moment?
     /// When this member's WAL was last compared with the leader's history.
     package var divergenceCheckedAt: Moment?
-    /// This server's LSN at least `loop_wait` ago. `positionSample` is the next value for it.
+    /// The LSN that the local PostgreSQL had at least `loop_wait` ago. It is replaced by `positionSample` when the next
+    /// sample is taken.
     package var earlierPosition: LSN?
     private var positionSample: PositionSample?
-    /// The timeline that this member created. It is kept until its WAL is verified to be part of the leader's history.
+    /// The timeline that this member created by a promotion. The value is cleared once this member's WAL is verified to
+    /// be part of the leader's history.
     package var ownTimeline: OwnTimelineState?
-    /// The job that populated the data directory. It is kept until a server is started on that directory.
+    /// The clone or reinitialize job that populated the data directory. The value is cleared once PostgreSQL has been
+    /// started on that directory.
     package private(set) var unstartedClone: Job?
     /// When the last attempt to copy permanent logical slots ended.
     package var slotsCopiedAt: Moment?
     /// Whether this agent has seen a running postmaster.
     package private(set) var hasSeenPostmaster: Bool?
-    /// Whether the postmaster was inherited from an agent that held the leader lock and might have requested a
-    /// promotion. It is nil until that is confirmed or ruled out.
+    /// Whether the previous agent process held the leader lock and might have requested a promotion from the running
+    /// postmaster. The value is nil until that is confirmed or ruled out.
     package private(set) var mayInheritPromotion: Bool?
-    /// The leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a primary.
+    /// True if the leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a
+    /// primary. Such a lock does not prove that this member won an election.
     package private(set) var isLockUnverified: Bool?
     /// This agent process has had a lease on the leader lock.
     package private(set) var hasHeldLease: Bool?
@@ -67,7 +72,8 @@ package struct RuleState: Sendable, Hashable, Codable {
 
     package init() {}
 
-    /// A failed attempt. It is recorded because an immediate retry would fail again.
+    /// A failed attempt to start or clone PostgreSQL. Its time is recorded to delay the next attempt, because an
+    /// immediate retry would fail again.
     package struct Failure: Sendable, Hashable, Codable {
         package var reason: String
         package var at: Moment
@@ -104,8 +110,8 @@ extension RuleState {
             recordLeader(of: cluster, observation)
             recordOwnLock(in: cluster, observation)
         }
-        // The agent does not track what the operator does in maintenance mode, so the WAL is compared again even if
-        // nothing seems to have changed (HA-021, HA-175, HA-413).
+        // When maintenance mode ends, check again whether the WAL has diverged, even if nothing seems to have changed.
+        // The agent does not track what the operator does in maintenance mode (HA-021, HA-175, HA-413).
         if wasPaused, !observation.settings.isPaused { divergence = .unchecked }
         wasPaused = observation.settings.isPaused
         recordReplay(observation)
@@ -126,7 +132,8 @@ extension RuleState {
             stoppedSince = nil
             unresponsiveSince = nil
             if observation.job == nil || role == .uninitialized {
-                // PostgreSQL does not show whether a replica is the standby leader, so only the rules clear that role.
+                // Keep the standby leader role for a server in recovery. PostgreSQL does not show whether a replica is
+                // the standby leader, so only the rules can clear that role.
                 role = server.isPrimary ? .primary : role == .standbyLeader ? .standbyLeader : .replica
             }
         case .starting:
@@ -150,7 +157,8 @@ extension RuleState {
             replayProgress = nil
             return
         }
-        // An unresponsive server might still be replaying, but its LSN is unknown.
+        // If PostgreSQL is unresponsive, keep the last known LSN. It might still be replaying WAL, but its current LSN
+        // is unknown.
         let position = observation.server.running?.standby?.replayed ?? replayProgress?.position
         if replayProgress == nil || replayProgress?.position != position { replayProgress = ReplayProgress(position: position, since: observation.now) }
     }
@@ -165,17 +173,18 @@ extension RuleState {
         stoppedSince = stoppedSince ?? observation.now
         if wasRunning, observation.job == nil {
             crashedAt = crashedAt ?? observation.now
-            // A server that crashed might have stopped at any LSN.
+            // Check for divergence again, because a server that crashed might have stopped at any LSN.
             divergence = .unchecked
         }
         wasRunning = false
         if observation.directory == .empty { role = .uninitialized } else { recordControlData(observation) }
     }
 
-    /// Derives the role from `pg_control`, which is the only source for a newly started agent whose server is not
-    /// responding.
+    /// Derives the role from `pg_control`. A newly started agent has no other source for the role while PostgreSQL is
+    /// not responding.
     private mutating func recordControlData(_ observation: Observation) {
-        // The promotion completed unobserved: the agent was frozen, and the fencer terminated PostgreSQL.
+        // If a promotion was pending and `pg_control` shows a primary, the promotion completed while the agent was
+        // frozen, and the fencer then terminated PostgreSQL.
         if ownTimeline == .pending, observation.server == .stopped, case .initialized(let control) = observation.directory,
             control.state.wasPrimary
         {
@@ -259,7 +268,7 @@ extension RuleState {
             cloneFailure = failureRecord
             unstartedClone = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
-            // After a failure, the old data might still exist.
+            // Clear the timeline only after a successful clone, because after a failure the old data might still exist.
             if outcome == .succeeded { ownTimeline = nil }
             wasRunning = false
             crashedAt = nil
@@ -273,11 +282,12 @@ extension RuleState {
             if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
         case .demote:
-            // A server that could not be stopped keeps its role, and has to be stopped again.
+            // If the demotion failed, PostgreSQL could not be stopped. It keeps its role, so that the rules stop it
+            // again.
             if failure != nil { break }
             mayInheritPromotion = false
-            // The old primary might have WAL that no replica received (HA-145), on a timeline that an earlier agent
-            // created.
+            // Treat the demoted primary's timeline as created by this member, even if the promotion happened before
+            // this agent started. The timeline might contain WAL that no replica received (HA-145).
             if role == .primary, ownTimeline == nil { ownTimeline = .inheritedUnknown }
             role = .demoted
             stoppedSince = now
@@ -308,16 +318,16 @@ extension RuleState {
             // A replica that changes its upstream might have more WAL than the new upstream (HA-234).
             if outcome == .succeeded { divergence = .unchecked }
         }
-        // The standby cluster was promoted during the job. WAL that matches the other site might still differ from the
-        // new primary's.
+        // If the standby cluster was promoted during the job, check for divergence again. WAL that matches the remote
+        // primary might still differ from the WAL of the new local primary.
         if !settings.isStandbyCluster, job == .rewind(from: .remote) || job == .checkDivergence(from: .remote) {
             divergence = .unchecked
         }
     }
 
-    /// Returns the last history row if this member is on a different timeline with the same ID. That is the case if its
-    /// own history file has another switchpoint, or if this member created the timeline independently of the recorded
-    /// one.
+    /// Returns the last row of the cluster's history if this member's timeline has the same ID as the recorded timeline
+    /// but is a different timeline. That is the case if this member's history file has another switchpoint, or if this
+    /// member created its timeline independently of the recorded promotion.
     package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, timelineOrigin: TimelineHistory.Row?) -> TimelineHistory.Row?
     {
         guard let row = cluster?.history?.rows.last else { return nil }
@@ -327,7 +337,8 @@ extension RuleState {
         guard let creator = row.newLeader, creator != me else { return nil }
         switch ownTimeline {
         case .created(let own) where own == row.timeline.next: return row
-        // The member might have been renamed. Equal timestamps show that it created the recorded timeline itself.
+        // The history names another member as the timeline's creator, but this member might have been renamed. If the
+        // timestamps are equal, this member created the recorded timeline and there is no conflict.
         case .inherited(let own) where own == row.timeline.next:
             guard let time = row.time, let ownTime = timelineOrigin?.time, time != ownTime else { return nil }
             return row
@@ -347,7 +358,7 @@ extension RuleState {
 
     /// Records that the previous agent left a leader lock or a lease behind.
     package mutating func recordInheritedLeadership() { mayInheritPromotion = mayInheritPromotion ?? true }
-    /// Records the role that was announced.
+    /// Records the role that this member has reported to the callbacks and the DCS.
     package mutating func recordRole(_ role: MemberRole) { self.role = role }
     /// Marks the bootstrap as over, whether or not it succeeded.
     package mutating func endBootstrap() { bootstrap = .inactive }

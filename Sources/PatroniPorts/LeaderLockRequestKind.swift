@@ -2,7 +2,8 @@
 
 /// The purpose of a request for the leader lock.
 package enum LeaderLockRequestKind: Sendable, Hashable {
-    /// Acquire the lock if it is free, after comparing with the other members.
+    /// Acquire the leader lock if it is free. This member has already compared itself with the other members in the
+    /// leader race.
     case race
     /// Renew the lock. A free lock is not acquired, because another member might have been the leader since.
     case renewal

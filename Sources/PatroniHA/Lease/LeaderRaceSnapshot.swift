@@ -2,12 +2,12 @@
 
 import PatroniClusterModel
 
-/// The winner of a race might have been frozen since it read the DCS, and other members might have been the leader in
-/// the meantime.
+/// The DCS state on which a leader race was decided. It is compared with the DCS before the promotion, because the
+/// winner might have been frozen since the race, and another member might have been the leader in the meantime.
 ///
-/// A basis applies to one race and the promotion that directly follows. The race is over when the winner runs as a
-/// primary or standby leader, as the cluster requires. A later promotion uses the state at that time, and any LSN
-/// reported in between is the leader's own.
+/// A snapshot applies to one race and the promotion that directly follows. The race is over when the winner runs as a
+/// primary or standby leader, as the cluster requires. A later promotion uses the DCS state at that later time, because
+/// any LSN reported in between comes from this leader itself.
 package struct LeaderRaceSnapshot: Sendable, Hashable {
     /// The values in the DCS that only a leader changes.
     private struct LeaderProgress: Sendable, Hashable {
@@ -15,26 +15,27 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         var position: LSN?
     }
 
-    /// The values at the time of the race. They are cleared once it is certain that no other member has been the leader
-    /// since.
+    /// The leader's timeline and LSN in the DCS at the time of the race. They are cleared once it is certain that no
+    /// other member has been the leader since.
     private var leaderProgress: LeaderProgress?
     /// The contents of `/sync` at the time of the race, or nil after this member has written the key.
     package private(set) var sync: SyncState?
-    /// The value written to `/sync` together with the leader lock in a takeover.
+    /// The value that this member wrote to `/sync` when it took the leader lock in a sealed failover.
     package private(set) var takeoverSync: SyncState?
     /// Whether a later DCS read has shown that this member holds the lock.
     private var isConfirmed = false
 
-    /// Creates the basis from the cluster state on which the race is decided.
+    /// Creates the snapshot from the cluster state on which the leader race is decided.
     package init(_ cluster: Cluster?) {
         leaderProgress = LeaderProgress(timeline: cluster?.timeline, position: cluster?.status.position)
         sync = cluster?.sync
     }
 
-    /// Whether the DCS must be checked for an intervening leader.
+    /// Whether the DCS must still be checked for another member that was the leader after the race.
     package var needsVerification: Bool { leaderProgress != nil }
 
-    /// Describes what another leader has changed since the race, or returns nil if there cannot have been one.
+    /// Describes what another leader has changed in the DCS since the race. Returns nil if no other member can have
+    /// been the leader.
     package func change(in cluster: Cluster) -> String? {
         func text(_ value: (some CustomStringConvertible)?) -> String { value.map { "\($0)" } ?? "unknown" }
         guard let leaderProgress else { return nil }
@@ -47,11 +48,12 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         return nil
     }
 
-    /// Records that no other member has been the leader since the race. None can be while this member holds the lock.
+    /// Records that no other member has been the leader since the race. This stays true for as long as this member
+    /// holds the leader lock.
     package mutating func recordNoInterveningLeader() { leaderProgress = nil }
 
-    /// Records a takeover that replaced `old`, the `/sync` on which it was decided. A new leader writes `/sync` first,
-    /// so the unchanged version proves that there was no intervening leader.
+    /// Records that this member replaced the `/sync` value `old` in a sealed failover. Every new leader writes `/sync`
+    /// first, so the successful conditional write proves that no other member was the leader in between.
     package mutating func recordTakeover(_ state: SyncState, from old: SyncState) {
         (takeoverSync, leaderProgress, sync) = (state, nil, old)
     }
@@ -64,7 +66,8 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         if cluster.leader?.name == me { isConfirmed = true }
     }
 
-    /// Whether the race can end. It cannot end in the HA cycle that won it, because that cycle's view predates the win
-    /// and the cluster might now require a different role of its leader.
+    /// Whether the leader race can be treated as over, which requires a later DCS read that shows this member as the
+    /// leader. The HA cycle that won the race is too early, because it read the DCS before the win and the cluster
+    /// might now require a different role of its leader.
     package var canEnd: Bool { isConfirmed }
 }

@@ -1,4 +1,4 @@
-// Decodes one directory of preserved WAL. The agent runs this only in a child process.
+// Decodes the row changes in one directory of preserved diverged WAL. The agent runs this code only in a child process.
 
 import Glibc
 import PatroniClusterModel
@@ -56,7 +56,7 @@ private final class SpoolFile: SpoolStorage {
     deinit { if descriptor >= 0 { close(descriptor) } }
 
     func append(_ bytes: [UInt8]) throws(SpoolError) {
-        // PostgreSQL usually shares the volume and must not run out of space.
+        // Leave 5% of the volume free, because PostgreSQL usually shares the volume and must not run out of space.
         if let space = try? FileSystemSpace.at(directory), space.available < UInt64(bytes.count) + space.size / 20 {
             throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
         }

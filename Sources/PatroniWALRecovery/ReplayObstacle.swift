@@ -1,4 +1,4 @@
-// The reasons why a change cannot be replayed exactly.
+// The reasons why a change in diverged WAL cannot be replayed exactly as SQL.
 
 enum ReplayObstacle: UInt8, Error {
     case unknownRecord = 1
