@@ -23,7 +23,8 @@ extension APIHandler {
             (response.stream, response.waitsForClient) = (LossDecoderProcess.stream(tail), true)
             return response
         }
-        let lost = wantsChanges ? await backend.lostChanges().map(\.json) : await backend.divergedWALRecords().map(\.json)
+        let lost =
+            wantsChanges ? await backend.lostChanges().map(\.json) : await backend.divergedWALRecords().map(\.json)
         return .json(
             200, ["member": .string(status.current.name.text), "lost": .array(lost.map(JSON.object)), "streams": true])
     }

@@ -93,7 +93,8 @@ final class APIHandler: RequestHandler {
         let access = access.withLock { $0 }
         let picture = status.current
         return await access.refusal(
-            request, members: (picture.cluster?.members ?? []) + picture.otherGroupMembers, countsMembers: requiredAccess == .operators)
+            request, members: (picture.cluster?.members ?? []) + picture.otherGroupMembers,
+            countsMembers: requiredAccess == .operators)
     }
 
     /// Returns this member's status, querying PostgreSQL if necessary. A leader health check waits only half a second

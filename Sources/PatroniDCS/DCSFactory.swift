@@ -66,7 +66,8 @@ package enum DCSFactory {
         switch configuration.dcs {
         case .embedded(let settings):
             let backend = EmbeddedBackend(
-                path: settings.path, cluster: path, owner: configuration.name.text, isControlClient: isControl, time: time,
+                path: settings.path, cluster: path, owner: configuration.name.text, isControlClient: isControl,
+                time: time,
                 logger: logger)
             return PathDCS(backend, member: configuration.name)
         case .kubernetes(let settings):
@@ -76,7 +77,8 @@ package enum DCSFactory {
                 retriableStatuses: settings.retriableStatuses, seed: seed, time: time, logger: logger)
             return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
-                namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl, time: time,
+                namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl,
+                time: time,
                 logger: logger)
         case .consul(let settings):
             return try leased { () throws(HTTPFailure) in

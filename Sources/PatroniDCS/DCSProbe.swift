@@ -29,14 +29,17 @@ package enum DCSProbe {
             var tls = settings.tls
             tls.verifiesServer = false
             let url = "\(settings.usesTLS ? "https" : "http")://\(settings.endpoint)/v1/status/leader"
-            return await clockDifference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference) ?? .unknown
+            return await clockDifference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference)
+                ?? .unknown
         case .etcd(let settings), .etcd3(let settings):
             var tls = settings.tls
             tls.verifiesServer = false
             let scheme = settings.usesTLS ? "https" : "http"
             for endpoint in settings.endpoints {
                 let url = "\(scheme)://\(endpoint)/version"
-                if let found = await clockDifference(url, tls: tls, time: time, by: deadline) { return .difference(found) }
+                if let found = await clockDifference(url, tls: tls, time: time, by: deadline) {
+                    return .difference(found)
+                }
             }
             return .unknown
         case .kubernetes(let settings):

@@ -47,7 +47,9 @@ package struct OtherLocationScanner: Sendable {
 
     /// Reads the alternative locations within one DCS. `kind` is the reason for scanning that DCS, if it is not the one
     /// in use.
-    private func scanAlternatives(_ named: AgentConfiguration, _ kind: AlternateLocation.Kind?) async -> [AlternateLocation] {
+    private func scanAlternatives(_ named: AgentConfiguration, _ kind: AlternateLocation.Kind?) async
+        -> [AlternateLocation]
+    {
         var places: [AlternateLocation] = []
         if named.citus != nil {
             var whole = named
@@ -65,7 +67,9 @@ package struct OtherLocationScanner: Sendable {
         }
         // Ignore locations to which access is denied. This member cannot have been the leader under a path that its
         // credentials do not allow it to read.
-        return places.filter { if case .unreachable(let failure) = $0.searchResult { failure.kind != .denied } else { true } }
+        return places.filter {
+            if case .unreachable(let failure) = $0.searchResult { failure.kind != .denied } else { true }
+        }
     }
 
     private func read(_ place: AgentConfiguration) async -> AlternateLocation.SearchResult {

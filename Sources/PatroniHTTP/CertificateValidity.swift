@@ -25,7 +25,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
             // For a CA bundle, check only the certificate that expires last, because a bundle can contain expired
             // certificates that are no longer needed.
             let life =
-                isBundle ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
+                isBundle
+                ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
             guard let life, let reason = life.problem(at: now) else { continue }
             found.append(
                 CertificateProblem(setting: setting, file: file, isInvalid: !life.isValid(at: now), reason: reason))

@@ -144,5 +144,7 @@ package actor Agent {
 
     package func handleStepDown(of leader: MemberName) { loop.leadership.failsafeService.handleStepDown(of: leader) }
 
-    package func handleCitusNotice(_ notice: CitusWorkerNotification) async { await loop.status.citusCoordinator.handle(notice) }
+    package func handleCitusNotice(_ notice: CitusWorkerNotification) async {
+        await loop.status.citusCoordinator.handle(notice)
+    }
 }

@@ -25,7 +25,8 @@ struct UpgradeContext: Sendable {
     ) async throws(JobFailure) {
         let data = configuration.layout.dataDirectory
         let mode = try await runFileOperation { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
-        var arguments = facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
+        var arguments =
+            facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
         if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
         try await workspace.runChecked(binaries.path(.initdb), arguments, with: binaries, by: deadline)
     }
@@ -60,7 +61,9 @@ struct Conversion: Sendable {
             binaries.path(.postgres), ["--single", "-D", staged.string, "template1"], with: binaries,
             input: VersionCapabilities.query + "\n", by: deadline)
         capabilities = VersionCapabilities(singleUserOutput: listing.output)
-        if capabilities.defaults.isEmpty { throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)") }
+        if capabilities.defaults.isEmpty {
+            throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)")
+        }
         timeline = try await UpgradeTimeline(after: lastTimeline, configuration, binaries: binaries, by: deadline)
         try await workspace.runChecked(
             binaries.path(.resetWAL), timeline.resetArguments + [staged.string], with: binaries, by: deadline)
@@ -87,10 +90,12 @@ struct Conversion: Sendable {
     func run(by deadline: Moment) async throws(JobFailure) -> (database: ConvertedDatabase, result: ConversionResult) {
         let (configuration, facts, staged) = (context.configuration, context.facts, server.dataDirectory)
         let old = try await configuration.isolatedServer(
-            on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace, by: deadline
+            on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace,
+            by: deadline
         ).server
         let last = try await controlData(of: old, by: deadline)
-        let output = try await PgUpgrade(old: old, new: server, superuser: facts.initdbSettings.superuser).run(by: deadline)
+        let output = try await PgUpgrade(old: old, new: server, superuser: facts.initdbSettings.superuser).run(
+            by: deadline)
         // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
         try await configuration.copyFiles(to: staged, for: server.binaries, by: deadline)
         let current = try await controlData(of: server, by: deadline)
@@ -98,15 +103,18 @@ struct Conversion: Sendable {
         else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
         try await runFileOperation { () throws(FileError) in
             try timeline.writeHistory(
-                from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged, version: server.version, facts)
+                from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged,
+                version: server.version, facts)
         }
         try await server.run(.configured, by: deadline)
         let database = try await runFileOperation { () throws(FileError) -> ConvertedDatabase in
             try saveReport(output)
             let walDirectory = try ExternalWALDirectory(layout).save(since: checkpoint, segmentSize: facts.segmentBytes)
             let database = ConvertedDatabase(
-                systemIdentifier: current.systemIdentifier, oldVersion: facts.version, binDirectory: server.binaries.binDirectory,
-                retiredPath: layout.retiredPath(version: facts.version), walDirectory: walDirectory, disposal: .tablespaces)
+                systemIdentifier: current.systemIdentifier, oldVersion: facts.version,
+                binDirectory: server.binaries.binDirectory,
+                retiredPath: layout.retiredPath(version: facts.version), walDirectory: walDirectory,
+                disposal: .tablespaces)
             try database.write(in: layout)
             return database
         }

@@ -112,7 +112,9 @@ extension UpgradeLayout {
     /// Restores the control file, which pg_upgrade renames before it links the first table. The old cluster is intact
     /// as long as the new one has not served a client. This call blocks.
     func restoreControlFile() throws(FileError) {
-        let (control, disabled) = (dataDirectory.appending("global/pg_control"), dataDirectory.appending("global/pg_control.old"))
+        let (control, disabled) = (
+            dataDirectory.appending("global/pg_control"), dataDirectory.appending("global/pg_control.old")
+        )
         if !FileReading.exists(control), FileReading.exists(disabled) {
             try DurableFile.move(disabled, to: control)
         }

@@ -71,7 +71,9 @@ struct IsolatedServer: Sendable {
             control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: binaries, by: deadline)
         if !result.isSuccess {
             let end = await offPool { (try? FileReading.tail(of: log, atMost: 4096)) ?? [] }
-            let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.redactText(String(decoding: $0, as: UTF8.self)) }
+            let lines = end.split(separator: 0x0A).suffix(4).map {
+                Redaction.redactText(String(decoding: $0, as: UTF8.self))
+            }
             throw JobFailure(
                 "PostgreSQL \(version) does not start with this member's configuration: "
                     + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))

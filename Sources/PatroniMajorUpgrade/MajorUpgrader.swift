@@ -104,7 +104,9 @@ package final class MajorUpgrader {
         let rehearsedSettings = instance.settings
         do throws(JobFailure) {
             let subject = try await readSubject(request, by: deadline)
-            (report.oldVersion, report.replicationClientNames) = (subject.facts.version, subject.facts.physicalReceiverNames)
+            (report.oldVersion, report.replicationClientNames) = (
+                subject.facts.version, subject.facts.physicalReceiverNames
+            )
             report.binDirectory = subject.newBinaries.binDirectory.string
             report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newBinaries.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
@@ -133,7 +135,8 @@ package final class MajorUpgrader {
             $0.request == request && $0.settings == instance.settings && time.now - $0.at < Self.rehearsalValidity
         }
         if report.isPossible, isRehearsed != true {
-            try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(&report, by: deadline)
+            try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(
+                &report, by: deadline)
         }
         if let obstacle = report.firstObstacle { throw JobFailure(obstacle) }
         attempt.prepared = try await Conversion(
@@ -156,7 +159,8 @@ package final class MajorUpgrader {
             }
             attempt.converted = result.identifier
             let subject = conversion.context
-            result.advice = conversion.omittedSettingWarnings + subject.facts.followUps(conversion.capabilities) + result.advice
+            result.advice =
+                conversion.omittedSettingWarnings + subject.facts.followUps(conversion.capabilities) + result.advice
             if let warning = await subject.debianRegistrationWarning() { result.advice.append(warning) }
             result.advice.append(
                 "pg_upgrade's output and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
@@ -249,7 +253,9 @@ package final class MajorUpgrader {
 
     package func useBinaries(in directory: FilePath) async throws(JobFailure) {
         let (data, current) = (instance.settings.dataDirectory, instance.binaries.binDirectory)
-        try await runFileOperation { () throws(FileError) in try BinDirectoryOverride.write(directory, insteadOf: current, for: data) }
+        try await runFileOperation { () throws(FileError) in
+            try BinDirectoryOverride.write(directory, insteadOf: current, for: data)
+        }
         endAttempt()
     }
 

@@ -43,8 +43,12 @@ struct MemberConfiguration: Sendable {
             let logs =
                 ["log", "pg_log", parameters["log_directory"] ?? "log"]
                 + settingsFiles(in: layout.dataDirectory).values(of: "log_directory")
-            let directories = logs.map { layout.relocating(layout.dataDirectory.pushing(FilePath($0)), to: layout.dataDirectory) }
-            try AuxiliaryFileCopier(oldDirectory: layout.dataDirectory, newDirectory: directory, logDirectories: Set(directories)).copy()
+            let directories = logs.map {
+                layout.relocating(layout.dataDirectory.pushing(FilePath($0)), to: layout.dataDirectory)
+            }
+            try AuxiliaryFileCopier(
+                oldDirectory: layout.dataDirectory, newDirectory: directory, logDirectories: Set(directories)
+            ).copy()
             return settingsFiles(in: directory)
         }
         let unknown = try await binaries.unknownSettings(among: files.names, by: deadline)
@@ -73,7 +77,8 @@ struct MemberConfiguration: Sendable {
                 && option.value.allSatisfy { $0.isLetter || $0.isNumber }
         }
         let isolated = IsolatedServer(
-            dataDirectory: directory, binaries: binaries, version: version, workspace: workspace, commandLineSettings: controlled,
+            dataDirectory: directory, binaries: binaries, version: version, workspace: workspace,
+            commandLineSettings: controlled,
             preservesArchiveQueue: directory == layout.dataDirectory)
         try await runFileOperation { () throws(FileError) in
             try AtomicFile.write(workspace.path.appending(isolated.configurationName), file.text)

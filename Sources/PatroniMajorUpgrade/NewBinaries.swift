@@ -43,7 +43,8 @@ extension PostgresBinaries {
     func findVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
         -> PostgresBinaries?
     {
-        let directories = given.map { [FilePath($0)] } ?? [binDirectory] + candidateDirectories(of: version, insteadOf: old)
+        let directories =
+            given.map { [FilePath($0)] } ?? [binDirectory] + candidateDirectories(of: version, insteadOf: old)
         for directory in directories {
             var found = self
             found.binDirectory = directory
@@ -56,7 +57,8 @@ extension PostgresBinaries {
     func targetBinaries(
         of request: UpgradeRequest, from old: Int, by deadline: Moment
     ) async throws(JobFailure) -> PostgresBinaries {
-        guard let found = await findVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline) else {
+        guard let found = await findVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline)
+        else {
             let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
             throw JobFailure(
                 "could not find PostgreSQL \(request.version) in \(place). Install it, or use --bin-dir")

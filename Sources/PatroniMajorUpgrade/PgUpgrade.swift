@@ -23,7 +23,8 @@ struct PgUpgrade: Sendable {
         let sockets = await offPool { workspace.socketDirectory }
         let arguments = [
             "--old-bindir=\(old.binaries.binDirectory)", "--new-bindir=\(new.binaries.binDirectory)",
-            "--old-datadir=\(old.dataDirectory.string)", "--new-datadir=\(new.dataDirectory.string)", "--username=\(superuser)",
+            "--old-datadir=\(old.dataDirectory.string)", "--new-datadir=\(new.dataDirectory.string)",
+            "--username=\(superuser)",
             "--socketdir=\(sockets.string)", "--old-port=\(port)", "--new-port=\(port)", "--link", "--jobs=4",
             "--old-options=\(old.options(.upgradeOnly))", "--new-options=\(new.options(.upgradeOnly))",
         ]

@@ -64,7 +64,8 @@ struct Rehearsal: Sendable {
         ).server
         let sockets = await offPool { workspace.socketDirectory }
         let target = [
-            "--host=\(sockets.string)", "--port=\(UpgradeWorkspace.port)", "--username=\(facts.initdbSettings.superuser)",
+            "--host=\(sockets.string)", "--port=\(UpgradeWorkspace.port)",
+            "--username=\(facts.initdbSettings.superuser)",
         ]
         var environment = PgUpgrade.environment(version: facts.version)
         environment["PGOPTIONS"]? += " -c synchronous_commit=off"

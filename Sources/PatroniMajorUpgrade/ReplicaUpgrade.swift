@@ -70,7 +70,8 @@ struct ReplicaUpgrade: Sendable {
             try StagedTablespaces(layout).finish()
             try ConvertedDatabase(
                 systemIdentifier: identifier, oldVersion: oldVersion, binDirectory: newBinaries.binDirectory,
-                retiredPath: layout.retiredPath(version: oldVersion), walDirectory: try ExternalWALDirectory(layout).save(),
+                retiredPath: layout.retiredPath(version: oldVersion),
+                walDirectory: try ExternalWALDirectory(layout).save(),
                 disposal: keepsOldData ? nil : .everything
             ).write(in: layout)
         }
@@ -87,7 +88,8 @@ struct ReplicaUpgrade: Sendable {
             // If the leader accepts only replication connections, the member's own tablespace links are used, which
             // name the same directories.
             let known = try sources.isEmpty ? layout.externalDirectories(.tablespace).map(\.string) : sources
-            return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.mappedLocation(of: $0, configured)) })
+            return try StagedTablespaces(layout).begin(
+                known.map { ($0, ReplicaCreation.mappedLocation(of: $0, configured)) })
         }
         var replaced = ["--waldir=", "--tablespace-mapping="]
         // In strict synchronous mode, run pg_basebackup without a slot, because it confirms WAL only if it uses a slot.

@@ -48,7 +48,8 @@ struct RetiredData: Sendable, Hashable {
         if let old, let current, old < current {
             switch disposal {
             case .tablespaces:
-                try await runFileOperation { () throws(FileError) in try Self.removeTablespaces(of: path, version: old) }
+                try await runFileOperation { () throws(FileError) in try Self.removeTablespaces(of: path, version: old)
+                }
             case .everything:
                 do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(path) } catch {
                     throw JobFailure("could not delete \"\(path)\": \(error)")

@@ -132,7 +132,8 @@ struct UpgradeFacts: Sendable {
             )
         }
         for (provider, old) in collationVersions.sorted(by: { $0.key < $1.key }) {
-            guard let new = capabilities.collationVersions[provider], new != old, let users = collationUsers[provider] else {
+            guard let new = capabilities.collationVersions[provider], new != old, let users = collationUsers[provider]
+            else {
                 continue
             }
             texts.append(
@@ -183,7 +184,8 @@ extension UpgradeFacts {
             try await connection.query(query, by: deadline).compactMap { $0[0] }
         }
         guard
-            let traits = try await connection.query(InitdbSettings.query, by: deadline).first.flatMap(InitdbSettings.init)
+            let traits = try await connection.query(InitdbSettings.query, by: deadline).first.flatMap(
+                InitdbSettings.init)
         else { return nil }
         let state = try await connection.query(
             """
@@ -201,7 +203,8 @@ extension UpgradeFacts {
         let isOpen = "(datallowconn AND datconnlimit <> -2)"
         let slots = "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary AND slot_type ="
         return try await UpgradeFacts(
-            version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false, initdbSettings: traits,
+            version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false,
+            initdbSettings: traits,
             isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
             defaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
             roleAndDatabaseSettings: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),

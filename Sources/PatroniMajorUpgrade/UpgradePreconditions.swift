@@ -27,9 +27,12 @@ extension UpgradeContext {
                 .obstacle,
                 "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
         }
-        let free = try await runFileOperation { () throws(FileError) in try FileSystemSpace.at(layout.dataDirectory).available }
+        let free = try await runFileOperation { () throws(FileError) in
+            try FileSystemSpace.at(layout.dataDirectory).available
+        }
         if free < Self.requiredSpace {
-            report.addFinding(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
+            report.addFinding(
+                .obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
         } else {
             report.addFinding(.ok, "\(free >> 20) MB are free")
         }
@@ -44,9 +47,11 @@ extension UpgradeContext {
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {
         case (nil, false): report.addFinding(.ok, "the old data are kept until the new copy has caught up")
-        case (nil, true): report.addFinding(.notice, "this is a delayed replica: its old data are kept until you delete them")
+        case (nil, true):
+            report.addFinding(.notice, "this is a delayed replica: its old data are kept until you delete them")
         case (let shortage?, false):
-            report.addFinding(.notice, "\(shortage): this replica stops and waits until another one has the new cluster")
+            report.addFinding(
+                .notice, "\(shortage): this replica stops and waits until another one has the new cluster")
         case (let shortage?, true):
             report.addFinding(
                 .notice,

@@ -49,7 +49,9 @@ struct UpgradeTimeline: Sendable {
     /// The pg_resetwal arguments that set the timeline of the empty cluster before pg_upgrade runs. pg_upgrade runs
     /// pg_resetwal again but never lowers the timeline. Setting the timeline after pg_upgrade would remove the WAL of
     /// migrated logical slots.
-    var resetArguments: [String] { ["-l", number.rawValue.walFileNameComponent + 0.walFileNameComponent + 1.walFileNameComponent] }
+    var resetArguments: [String] {
+        ["-l", number.rawValue.walFileNameComponent + 0.walFileNameComponent + 1.walFileNameComponent]
+    }
 
     /// Writes the new history file. The old timeline ends at the first segment boundary after its shutdown checkpoint.
     /// The new cluster's WAL begins at or after that boundary, and a recovery of the old cluster ends there. This call

@@ -123,6 +123,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
             return true
         }
         let environment = (try? FileReading.bytes(FilePath("/proc/\(process.pid)/environ"), limit: 4 << 20)) ?? []
-        return environment.split(separator: 0).contains { $0.elementsEqual("\(Self.markerVariable)=\(path.string)".utf8) }
+        return environment.split(separator: 0).contains {
+            $0.elementsEqual("\(Self.markerVariable)=\(path.string)".utf8)
+        }
     }
 }

@@ -33,7 +33,9 @@ extension MemberClient {
             let attempt = min(deadline, time.now + max((deadline - time.now) / 2, .seconds(1)))
             do throws(HTTPFailure) {
                 let response = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)
-                if response.status == 200, let mismatch = await identityMismatch(in: response, from: member, by: attempt) {
+                if response.status == 200,
+                    let mismatch = await identityMismatch(in: response, from: member, by: attempt)
+                {
                     throw Self.misdirected(mismatch)
                 }
                 return FailsafeReply.Response(response)

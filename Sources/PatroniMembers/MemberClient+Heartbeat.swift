@@ -12,7 +12,9 @@ extension MemberClient {
     ) async -> HeartbeatResponse? {
         var body: JSONObject = ["name": .string(leader.text)]
         body["sync_version"] = version.map { .string($0.text) }
-        guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else { return nil }
+        guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else {
+            return nil
+        }
         if response.status == 409 { return response.text == HeartbeatResponse.sealedText ? .sealed : .refused }
         guard response.status == 200 else {
             return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
@@ -32,7 +34,9 @@ extension MemberClient {
         _ = await members.queryAll { try? await self.send(.post, to: $0, "heartbeat", body: body, by: deadline) }
     }
 
-    package func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
+    package func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async
+        -> [MemberName]
+    {
         let pages = await members.queryAll { await self.fetchJSON("heartbeat", from: $0, by: deadline) }
         return pages.filter { $0.value?["hears"]?.string == leader.text }.keys.sorted()
     }

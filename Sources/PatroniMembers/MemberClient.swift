@@ -119,7 +119,9 @@ package final class MemberClient: PeerClient {
         if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
         request.body = body.map { Array($0.text(.spaced).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
-        if let sender { request.headers.append((PeerIdentity.recipientHeader, sender.peer(named: member.name).headerValue)) }
+        if let sender {
+            request.headers.append((PeerIdentity.recipientHeader, sender.peer(named: member.name).headerValue))
+        }
         return try await transport.send(request, by: deadline)
     }
 

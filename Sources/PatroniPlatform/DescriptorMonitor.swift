@@ -19,7 +19,9 @@ final class DescriptorMonitor: Sendable {
 
     private init() {
         pollDescriptor = cplatform_watch_create()
-        let code = pollDescriptor < 0 ? errno : DedicatedThread.start(name: "events", stackBytes: 256 * 1024) { [self] in run() }
+        let code =
+            pollDescriptor < 0
+            ? errno : DedicatedThread.start(name: "events", stackBytes: 256 * 1024) { [self] in run() }
         // Crash if the monitor thread cannot start, because signals and the exit of PostgreSQL would go undetected
         // without it.
         precondition(code == 0, "cannot watch descriptors: \(Errno(code).description)")

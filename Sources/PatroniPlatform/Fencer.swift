@@ -85,7 +85,8 @@ package final class Fencer: Sendable {
     package func setPostmaster(_ postmaster: ProcessHandle) {
         // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
         // becomes false.
-        setPostmaster(FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
+        setPostmaster(
+            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
     }
 
     func setPostmaster(_ server: FencerSharedMemory.PostmasterIdentity) {

@@ -56,7 +56,9 @@ final class LogWriter: Sendable {
         }
     }
 
-    var backlog: LogBacklog { state.withLock { LogBacklog(queuedLineCount: $0.lines.count, droppedLineCount: $0.lost) } }
+    var backlog: LogBacklog {
+        state.withLock { LogBacklog(queuedLineCount: $0.lines.count, droppedLineCount: $0.lost) }
+    }
 
     /// Queues a line, or counts it as lost if the queue is full (CFG-059).
     func write(_ line: String) {

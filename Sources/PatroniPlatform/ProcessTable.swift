@@ -58,7 +58,9 @@ package enum ProcessTable {
     }
 
     /// Returns the working directory, or nil if the process has exited or belongs to another user.
-    package static func workingDirectory(of pid: Int32) -> FilePath? { FileReading.linkTarget(FilePath("/proc/\(pid)/cwd")) }
+    package static func workingDirectory(of pid: Int32) -> FilePath? {
+        FileReading.linkTarget(FilePath("/proc/\(pid)/cwd"))
+    }
 
     /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {

@@ -21,7 +21,8 @@ package struct ProgramRun: Sendable {
     /// `commandLine` is the executable followed by its arguments. `environment` is added to the environment of this
     /// process.
     package init(
-        _ commandLine: [String], environment: [String: String] = [:], input: String? = nil, output: ProgramOutput = .captured
+        _ commandLine: [String], environment: [String: String] = [:], input: String? = nil,
+        output: ProgramOutput = .captured
     ) {
         (self.commandLine, self.environment, self.input, self.output) = (commandLine, environment, input, output)
     }

@@ -132,7 +132,8 @@ private final class OpenLineFile {
     /// Whether the path still refers to the open file, which is false after a rename or removal.
     private var isOpenFileStillAtPath: Bool {
         var (open, named) = (stat(), stat())
-        guard descriptor >= 0, let path = destination?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
+        guard descriptor >= 0, let path = destination?.path, fstat(descriptor, &open) == 0,
+            stat(path.string, &named) == 0
         else {
             return false
         }
@@ -150,7 +151,8 @@ private final class OpenLineFile {
         descriptor = opened
         size = Int(info.st_size)
         var last: UInt8 = 0
-        endsWithPartialLine = size > 0 && pread(descriptor, &last, 1, off_t(size - 1)) == 1 && last != UInt8(ascii: "\n")
+        endsWithPartialLine =
+            size > 0 && pread(descriptor, &last, 1, off_t(size - 1)) == 1 && last != UInt8(ascii: "\n")
     }
 
     /// Renames the file with the suffix `.1`, replacing the previous rotated file, and opens a new one.

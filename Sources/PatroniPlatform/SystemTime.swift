@@ -32,7 +32,9 @@ extension TimeSource {
         return delay / 2 + delay * Int(fraction) / 1000
     }
 
-    package func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm { taskAlarm(deadline, handler) }
+    package func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {
+        taskAlarm(deadline, handler)
+    }
 
     /// Returns an alarm that is implemented as a sleeping task.
     package func taskAlarm(_ deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {

@@ -11,7 +11,9 @@ import SystemPackage
 package protocol AgentHost: Sendable {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration
     /// Saves the dynamic configuration next to the data. Returns an error message if that fails.
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String?
+    func saveDynamicConfiguration(
+        _ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource
+    ) async -> String?
     /// Saves a standby's seal (its commitment to receive no more WAL from a failed leader) next to the data. Returns an
     /// error message if that fails.
     func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)

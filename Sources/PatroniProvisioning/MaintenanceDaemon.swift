@@ -89,7 +89,9 @@ struct MaintenanceDaemon {
         if node.role == .witness {
             if try await renewal.advance(keys) { log.info("installed a certificate signed by a database node") }
         } else {
-            for name in try await signer.signRequests(keys, etcdStatus) { log.info("signed a certificate for \"\(name)\"") }
+            for name in try await signer.signRequests(keys, etcdStatus) {
+                log.info("signed a certificate for \"\(name)\"")
+            }
         }
     }
 

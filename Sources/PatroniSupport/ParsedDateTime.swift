@@ -148,7 +148,8 @@ private struct DateTimeParser {
     private mutating func set(_ hour: Int, _ minute: Int, _ second: Int? = nil) -> Bool {
         guard hour < 24, minute < 60, second ?? 0 < 60 else { return false }
         var found = Clock(hour: hour, minute: minute, second: second ?? 0)
-        let isFraction = tokens.first == .punctuation(UInt8(ascii: ".")) || tokens.first == .punctuation(UInt8(ascii: ","))
+        let isFraction =
+            tokens.first == .punctuation(UInt8(ascii: ".")) || tokens.first == .punctuation(UInt8(ascii: ","))
         if second != nil, isFraction, case .number(var value, var digits)? = tokens.dropFirst().first {
             tokens.removeFirst(2)
             while digits > 6 { (value, digits) = (value / 10, digits - 1) }
@@ -174,7 +175,8 @@ private struct DateTimeParser {
         case "am", "pm": return applyMeridiem(isPM: word == "pm")
         case "z", "utc", "gmt":
             // `UTC+3` is rejected, because conventions disagree on whether it is ahead of UTC or behind it.
-            let isSigned = tokens.first == .punctuation(UInt8(ascii: "+")) || tokens.first == .punctuation(UInt8(ascii: "-"))
+            let isSigned =
+                tokens.first == .punctuation(UInt8(ascii: "+")) || tokens.first == .punctuation(UInt8(ascii: "-"))
             guard clock != nil, offset == nil, !isSigned else { return false }
             offset = 0
             return true

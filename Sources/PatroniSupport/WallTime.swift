@@ -48,7 +48,8 @@ extension WallTime {
 
     package init(_ parts: CalendarParts) {
         let days = Self.days(year: parts.year, month: parts.month, day: parts.day)
-        let seconds = days * 86400 + Int64(parts.hour * 3600 + parts.minute * 60 + parts.second - parts.utcOffsetSeconds)
+        let seconds =
+            days * 86400 + Int64(parts.hour * 3600 + parts.minute * 60 + parts.second - parts.utcOffsetSeconds)
         self.init(microseconds: seconds * 1_000_000 + Int64(parts.microsecond))
     }
 

@@ -30,7 +30,9 @@ struct RecordBuffer {
         missingByteCount -= part.count
         if bytes.isEmpty {
             bytes = part
-        } else if bytes.count < Self.retainedLimit || bytes[Self.managerOffset] == WALRecord.ResourceManagerID.transaction {
+        } else if bytes.count < Self.retainedLimit
+            || bytes[Self.managerOffset] == WALRecord.ResourceManagerID.transaction
+        {
             bytes += part
         }
     }

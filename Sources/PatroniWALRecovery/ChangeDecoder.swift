@@ -95,7 +95,8 @@ package struct ChangeDecoder {
         transaction.reasonsNotToExecute = reasons(summary)
         if isPartial { transaction.reasonsNotToExecute.append("it might have begun before the first kept WAL record") }
         if wasPreparedBeforeFork {
-            transaction.reasonsNotToExecute.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
+            transaction.reasonsNotToExecute.append(
+                "it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
         if !transaction.isExact { ledger.skip(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap) }
         if transaction.isExact {
@@ -117,7 +118,8 @@ package struct ChangeDecoder {
 
     private func reasons(_ summary: TransactionSummary) -> [String] {
         var reasons = summary.problems.map { problem in
-            problem.kind.message(table: recorder.relationMap.writer(problem.relation, in: summary.database)?.name ?? "a table")
+            problem.kind.message(
+                table: recorder.relationMap.writer(problem.relation, in: summary.database)?.name ?? "a table")
         }
         if let xid = ledger.dependency(of: summary, recorder.relationMap) {
             reasons.append("it might depend on transaction \(xid), which is not exact")

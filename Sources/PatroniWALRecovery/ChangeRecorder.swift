@@ -38,7 +38,8 @@ struct ChangeRecorder {
     mutating func record(_ record: WALRecord, kind: RecordKind) throws(SpoolError) -> Bool {
         let xid = record.xid
         guard let parts = record.parts(format) else { return try addUnknown(by: xid, database: 0) }
-        for block in parts.blocks where block.image != nil && block.fork == 0 && relationMap.needsTuples(of: block.relation) {
+        for block in parts.blocks
+        where block.image != nil && block.fork == 0 && relationMap.needsTuples(of: block.relation) {
             cache.store(image: record.pageImage(block), of: block)
         }
         let file = parts.blocks.first?.relation
@@ -52,7 +53,9 @@ struct ChangeRecorder {
             }
             for change in changes { try add(change, in: file, record) }
         case .confirmInsert:
-            if let (entry, text) = speculativeInserts.removeValue(forKey: xid) { try spool.append(entry, text: text, by: xid) }
+            if let (entry, text) = speculativeInserts.removeValue(forKey: xid) {
+                try spool.append(entry, text: text, by: xid)
+            }
         case .createFile:
             let file = RelationFile(&main)
             if main.next(UInt32.self) == 0 { relationMap.create(file, by: xid, isAfterFork: record.start >= fork) }
@@ -110,14 +113,17 @@ struct ChangeRecorder {
             cache.store(tuple, at: id)
         }
         if let catalog = relationMap.systemCatalogOID(of: file) {
-            switch relationMap.interpret(change, in: catalog, of: database, by: xid, isAfterFork: record.start >= fork) {
+            switch relationMap.interpret(change, in: catalog, of: database, by: xid, isAfterFork: record.start >= fork)
+            {
             case .harmless: break
             case .truncate(let writer): try add(writer.truncation, to: writer, in: database, by: xid)
             case .inexact(let entry): try spool.append(entry, by: xid)
             }
             return
         }
-        guard let writer = relationMap.writer(of: file) else { return try addToUnknownRelation(change, in: file, by: xid) }
+        guard let writer = relationMap.writer(of: file) else {
+            return try addToUnknownRelation(change, in: file, by: xid)
+        }
         if writer.relation.kind == "t" {
             if change.newID == nil || change.new.map({ toast.add($0, by: xid, format) }) == true { return }
             return try add(ChangeText(text: "", problem: .newRowMissing), to: writer, in: database, by: xid)

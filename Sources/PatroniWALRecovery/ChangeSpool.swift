@@ -58,7 +58,9 @@ struct ChangeSpool {
     mutating func append(_ entry: SpoolEntry, text: String = "", by xid: UInt32) throws(SpoolError) {
         if highestXID.map({ RunningTransactions.isBefore($0, xid) }) ?? true {
             if let highestXID { scanIndex.append((highestXID, size)) }
-            if scanIndex.count > Self.markLimit { scanIndex = stride(from: 0, to: scanIndex.count, by: 2).map { scanIndex[$0] } }
+            if scanIndex.count > Self.markLimit {
+                scanIndex = stride(from: 0, to: scanIndex.count, by: 2).map { scanIndex[$0] }
+            }
             highestXID = xid
         }
         for word in [xid, UInt32(text.utf8.count), entry.database, entry.relation] {

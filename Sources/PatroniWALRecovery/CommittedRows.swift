@@ -86,14 +86,17 @@ package struct CommitCounter {
                     let entries = PgClassRow.all(in: record, format, cache: &classRows)
                     openTransactions[record.xid, default: PendingChanges()].entries.formUnion(entries)
                 }
-            case .truncated(let tables): openTransactions[record.xid, default: PendingChanges()].truncated.formUnion(tables)
+            case .truncated(let tables):
+                openTransactions[record.xid, default: PendingChanges()].truncated.formUnion(tables)
             }
         } else if record.resourceManager == WALRecord.ResourceManagerID.storage, record.info & 0xF0 == 0x10 {
             guard let main = record.parts(format)?.mainData else { return }
             var cursor = ByteCursor(record.bytes, main)
             let file = RelationFile(&cursor)
             // Fork 0 is the main fork. The others are auxiliary, such as the free space map.
-            if cursor.next(UInt32.self) == 0 { openTransactions[record.xid, default: PendingChanges()].newFiles.insert(file) }
+            if cursor.next(UInt32.self) == 0 {
+                openTransactions[record.xid, default: PendingChanges()].newFiles.insert(file)
+            }
         } else if let end = TransactionEnd(record, format) {
             finish(end, isAfterFork: record.start >= fork)
         } else if record.resourceManager == WALRecord.ResourceManagerID.xlog {
@@ -106,7 +109,8 @@ package struct CommitCounter {
         } else {
             switch RecordKind(record, format) {
             case .sequence, .generic: totals.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
-            case .unknown, .logicalMessage, .rows: openTransactions[record.xid, default: PendingChanges()].hasUnknownRecords = true
+            case .unknown, .logicalMessage, .rows:
+                openTransactions[record.xid, default: PendingChanges()].hasUnknownRecords = true
             default: break
             }
         }
@@ -148,7 +152,9 @@ package struct CommitCounter {
         totals.lastCommit = max(totals.lastCommit ?? end.time, end.time)
     }
 
-    private func isSystemCatalog(_ relation: RelationFile) -> Bool { relation.isInitialCatalog || catalogFiles.contains(relation) }
+    private func isSystemCatalog(_ relation: RelationFile) -> Bool {
+        relation.isInitialCatalog || catalogFiles.contains(relation)
+    }
 
     /// Returns the totals of the committed transactions and their row changes. `end` is the LSN at which the WAL ends.
     package func result(end: LSN) -> CommittedRows {

@@ -26,7 +26,9 @@ struct HeapTuple: Sendable, Hashable {
         infomask = cursor.next(UInt16.self)
         columnsOffset = Int(cursor.next(UInt8.self))
         let range = cursor.take(bodySize ?? cursor.remaining)
-        guard !cursor.hasOverrun, columnsOffset >= Self.fixedHeaderSize, columnsOffset - Self.fixedHeaderSize <= range.count else {
+        guard !cursor.hasOverrun, columnsOffset >= Self.fixedHeaderSize,
+            columnsOffset - Self.fixedHeaderSize <= range.count
+        else {
             return nil
         }
         body = Array(record.bytes[range])
@@ -42,7 +44,8 @@ struct HeapTuple: Sendable, Hashable {
         cursor.skip(24 + (number - 1) * 4)
         let pointer = cursor.next(UInt32.self)
         let (offset, length) = (Int(pointer & 0x7FFF), Int(pointer >> 17))
-        guard !cursor.hasOverrun, pointer >> 15 & 3 == 1, length >= Self.fixedHeaderSize, offset + length <= page.count else {
+        guard !cursor.hasOverrun, pointer >> 15 & 3 == 1, length >= Self.fixedHeaderSize, offset + length <= page.count
+        else {
             return nil
         }
         var header = ByteCursor(page, offset + 18..<offset + length)

@@ -40,7 +40,8 @@ struct RelationMap {
             for relation in database.relations {
                 writers[Key(database: database.oid, oid: relation.oid)] = TableWriter(
                     relation, in: database, format, forkXID: catalog.forkXID ?? 0)
-                files[RelationFile(tablespace: relation.tablespace, database: database.oid, fileNumber: relation.file)] =
+                files[
+                    RelationFile(tablespace: relation.tablespace, database: database.oid, fileNumber: relation.file)] =
                     relation.oid
                 guard relation.isUnchanged else { continue }
                 classRows[TupleID(file: classFile, block: relation.block, offset: relation.offset)] = relation.oid

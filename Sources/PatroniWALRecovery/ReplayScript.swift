@@ -60,7 +60,9 @@ package struct ReplayScript: LossRenderer {
     package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
         (setup, database) = ([], nil)
         return Self.comment(divergedWAL.summary)
-            + Self.comment("\(divergedWAL.discardedAt.iso8601(separator: " ")), timeline \(divergedWAL.commonTimeline) from \(divergedWAL.forkLSN) on")
+            + Self.comment(
+                "\(divergedWAL.discardedAt.iso8601(separator: " ")), timeline \(divergedWAL.commonTimeline) from \(divergedWAL.forkLSN) on"
+            )
     }
 
     package mutating func render(_ event: LossEvent) -> String {
@@ -86,7 +88,8 @@ package struct ReplayScript: LossRenderer {
         current = transaction
         let title =
             transaction.transactionID == 0
-            ? "sequences" : "transaction \(transaction.transactionID), committed \(transaction.committedAt.iso8601(separator: " "))"
+            ? "sequences"
+            : "transaction \(transaction.transactionID), committed \(transaction.committedAt.iso8601(separator: " "))"
         guard transaction.isExact else {
             let place = transaction.database.isEmpty ? "" : ", database \"\(transaction.database)\""
             return "\n" + Self.comment(title + place)

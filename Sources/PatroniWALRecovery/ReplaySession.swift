@@ -72,6 +72,7 @@ enum ReplaySession {
     static let beginTransaction = "SELECT pg_temp.begin_replay();"
 
     static func setup(forkXID: UInt32) -> [String] {
-        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeForkFunction(forkXID)] + conflictCheckFunctions + storedValueFunctions
+        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeForkFunction(forkXID)]
+            + conflictCheckFunctions + storedValueFunctions
     }
 }

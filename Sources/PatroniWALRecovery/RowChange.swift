@@ -34,7 +34,8 @@ struct RowChange {
         // Block 1 of an update is the page of the old row, if it differs from the new row's page. Some versions add
         // visibility map pages.
         let pages = parts.blocks.filter { $0.fork == 0 }
-        let isUpdate = record.resourceManager == WALRecord.ResourceManagerID.heap && [0x20, 0x40].contains(record.info & 0x70)
+        let isUpdate =
+            record.resourceManager == WALRecord.ResourceManagerID.heap && [0x20, 0x40].contains(record.info & 0x70)
         guard let block = pages.first, let oldBlock = pages.last, oldBlock.relation == block.relation,
             pages.map(\.id) == [0] || isUpdate && pages.map(\.id) == [0, 1]
         else { return nil }
@@ -46,7 +47,8 @@ struct RowChange {
         case (WALRecord.ResourceManagerID.heap2, 0x50): changes = parser.multiInsert()
         case (WALRecord.ResourceManagerID.heap, 0x00): changes = [parser.insert()]
         case (WALRecord.ResourceManagerID.heap, 0x10): changes = [parser.delete()]
-        case (WALRecord.ResourceManagerID.heap, 0x20), (WALRecord.ResourceManagerID.heap, 0x40): changes = [parser.update()]
+        case (WALRecord.ResourceManagerID.heap, 0x20), (WALRecord.ResourceManagerID.heap, 0x40):
+            changes = [parser.update()]
         default: return nil
         }
         return parser.main.hasOverrun || parser.data.hasOverrun ? nil : changes

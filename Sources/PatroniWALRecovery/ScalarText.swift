@@ -40,7 +40,8 @@ enum ScalarText {
             let (days, months) = (cursor.next(Int32.self), cursor.next(Int32.self))
             // Not every version can parse the extreme values, which also represent infinity.
             guard time.magnitude < 1 << 62 else { return nil }
-            return "\(months) mons \(days < 0 ? "" : "+")\(days) days \(time < 0 ? "-" : "+")\(timeOfDay(time.magnitude))"
+            return
+                "\(months) mons \(days < 0 ? "" : "+")\(days) days \(time < 0 ? "-" : "+")\(timeOfDay(time.magnitude))"
         default: return nil
         }
     }
@@ -73,7 +74,8 @@ enum ScalarText {
         if time == .min { return "-infinity" }
         let length = 86_400_000_000 as Int64
         let (days, rest) = time.quotientAndRemainder(dividingBy: length)
-        return day(rest < 0 ? days - 1 : days, clock: " " + timeOfDay((rest < 0 ? rest + length : rest).magnitude) + zone)
+        return day(
+            rest < 0 ? days - 1 : days, clock: " " + timeOfDay((rest < 0 ? rest + length : rest).magnitude) + zone)
     }
 
     /// Formats a date given in days since 2000-01-01. The calendar repeats every 400 years, so any date can be mapped

@@ -25,7 +25,10 @@ struct TableWriter {
     private let forkXID: UInt32
     private let enums: [CatalogSnapshot.DataType]
 
-    init(_ relation: CatalogSnapshot.Relation, in database: CatalogSnapshot.Database, _ format: WALFormat, forkXID: UInt32) {
+    init(
+        _ relation: CatalogSnapshot.Relation, in database: CatalogSnapshot.Database, _ format: WALFormat,
+        forkXID: UInt32
+    ) {
         (self.relation, self.format, self.forkXID) = (relation, format, forkXID)
         name = ReplayText.identifier(relation.name)
         literal = SQLLiteral(database)

@@ -18,7 +18,9 @@ struct TransactionEnd {
 
     /// Returns nil for other kinds of record.
     init?(_ record: WALRecord, _ format: WALFormat) {
-        guard record.resourceManager == WALRecord.ResourceManagerID.transaction, let main = record.parts(format)?.mainData else { return nil }
+        guard record.resourceManager == WALRecord.ResourceManagerID.transaction,
+            let main = record.parts(format)?.mainData
+        else { return nil }
         xid = record.xid
         var cursor = ByteCursor(record.bytes, main)
         switch record.info & 0x70 {

@@ -80,7 +80,9 @@ final class NotingBackend: APIBackend {
         SettingExplanation(setting, SettingSources(dynamic: ["ttl": 40], file: [:], environment: [:]))
     }
     func checkUpgrade(_ question: UpgradeRequest) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.notice, "asked for \(question.version) in \(question.binDirectory ?? "any place")")])
+        UpgradeReport([
+            UpgradeFinding(.notice, "asked for \(question.version) in \(question.binDirectory ?? "any place")")
+        ])
     }
     func readCluster() async throws(DCSError) -> Cluster { try notes.withLock { $0.cluster }.get() }
 

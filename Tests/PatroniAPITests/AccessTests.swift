@@ -43,7 +43,8 @@ import Testing
     }
 
     @Test func `rows' values are for those who show who they are`() async throws {
-        var tail = DivergedWAL(member: "p0", discardedAt: WallTime(secondsSince1970: 0), commonTimeline: Timeline(1), forkLSN: LSN(99))
+        var tail = DivergedWAL(
+            member: "p0", discardedAt: WallTime(secondsSince1970: 0), commonTimeline: Timeline(1), forkLSN: LSN(99))
         tail.loss = LossSummary()
         let lost = LostChanges(tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], problem: nil)
         try await withAPI { rig in

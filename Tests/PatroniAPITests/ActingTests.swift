@@ -337,7 +337,8 @@ import Testing
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
             let deadline = time.now + .seconds(30)
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .promised(.seconds(2)))
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline)
+                    == .promised(.seconds(2)))
             #expect(rig.backend.calls.last == "heartbeat of p0 on 7")
             rig.backend.change { $0.heartbeat = .sealed }
             #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)

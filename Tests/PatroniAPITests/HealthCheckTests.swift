@@ -44,7 +44,8 @@ enum Who: String, CaseIterable {
                 $0.role = .standbyLeader
                 $0.leaderUntil = noon + .seconds(10)
             }
-        case .standbyClusterReplica: .replica { $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
+        case .standbyClusterReplica:
+            .replica { $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
         case .unbalanced: .replica { $0.tags.values["noloadbalance"] = true }
         case .stopped:
             .replica {

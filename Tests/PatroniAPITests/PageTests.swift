@@ -50,7 +50,8 @@ import Testing
     }
 
     @Test func `conditions of a scheduled restart are repeated as they were given (API-086)`() {
-        let request = RestartRequest(role: .replica, onlyIfVersionBelow: 160_000, onlyIfPending: false, timeout: .seconds(60))
+        let request = RestartRequest(
+            role: .replica, onlyIfVersionBelow: 160_000, onlyIfPending: false, timeout: .seconds(60))
         let restart = ScheduledRestart(
             at: ScheduledTime(wallTime("2033-05-18T03:33:20Z")), request: request, postmasterStartTime: nil)
         let text = #"{"schedule":"2033-05-18T03:33:20+00:00","role":"replica","postgres_version":"16.0","timeout":60,"#

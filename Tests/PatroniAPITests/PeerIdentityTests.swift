@@ -28,7 +28,8 @@ import Testing
             let failsafe = await client.requestFailsafeConsent(Self.notice, to: ["p1": url], by: deadline)
             result.accepted = [
                 await client.status(of: [member], by: deadline).allSatisfy(\.isReachable),
-                await client.sendHeartbeat(of: "p0", on: nil, to: member, by: deadline) == .promised(Heartbeat.promiseDuration),
+                await client.sendHeartbeat(of: "p0", on: nil, to: member, by: deadline)
+                    == .promised(Heartbeat.promiseDuration),
                 await client.membersReaching("p0", among: [member], by: deadline) == ["p1"],
                 await client.isAlive(member, by: deadline),
                 FailsafeResponses(failsafe).areUnanimous,

@@ -32,7 +32,8 @@ import Testing
                 for event in [FlightEntry.Event.requested(.promote), .ended(.promote, .failed("why"), took: .zero)] {
                     notes.flight.record(FlightEntry(at: tail.discardedAt, member: "p0", event: event))
                 }
-                notes.writes = WriteReport(.readOnly("default_transaction_read_only"), at: tail.discardedAt, commitLevel: "on")
+                notes.writes = WriteReport(
+                    .readOnly("default_transaction_read_only"), at: tail.discardedAt, commitLevel: "on")
                 notes.lost = [LostChanges(tail, [], problem: nil)]
             }
             var text = ""

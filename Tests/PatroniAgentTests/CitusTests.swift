@@ -95,7 +95,8 @@ private final class HeardNodes: CitusNodeTable {
         let groups = Groups { [0: try await rig.cluster(), 1: Self.worker("w0")] }
         let alpha = try await rig.member("alpha", citus: CitusDependencies(group: 0, groups: groups, nodes: nodes))
         func notice(_ leader: MemberName) -> CitusWorkerNotification {
-            CitusWorkerNotification(.beforeDemote, group: 1, leader: leader, timeout: .seconds(30), cooldown: .seconds(10))
+            CitusWorkerNotification(
+                .beforeDemote, group: 1, leader: leader, timeout: .seconds(30), cooldown: .seconds(10))
         }
         await alpha.agent.handleCitusNotice(notice("w0"))
         #expect(nodes.heard.isEmpty)

@@ -99,7 +99,9 @@ import Testing
     @Test func `one member can't be reached: the primary stops before its lease ends`() async throws {
         try await inFailsafeMode { rig, alpha, beta in
             rig.world.cutOff("beta")
-            guard case .held(let until) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "no lease") }
+            guard case .held(let until) = await alpha.probe.lease.currentLease else {
+                throw RigFailure(text: "no lease")
+            }
             alpha.store.line = .silent
             beta.store.line = .silent
             try await rig.eventually("alpha stops") { await alpha.server.primaryUntil != nil }

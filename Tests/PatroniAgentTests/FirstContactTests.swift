@@ -120,7 +120,8 @@ import Testing
     }
 
     @Test func `the note is for this member and this run of the machine`() throws {
-        let note = PersistedLease(member: "a", until: Moment(nanoseconds: 5), failsafePeers: ["b": "http://b:8008/patroni"])
+        let note = PersistedLease(
+            member: "a", until: Moment(nanoseconds: 5), failsafePeers: ["b": "http://b:8008/patroni"])
         let text = note.text(boot: "one")
         #expect(PersistedLease(text, of: "a", boot: "one") == note)
         #expect(PersistedLease(text, of: "b", boot: "one") == nil)

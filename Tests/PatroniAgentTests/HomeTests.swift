@@ -37,7 +37,9 @@ import Testing
     ) -> ClusterPathGuard {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
-        return ClusterPathGuard(store, configuredLocation: "the new place", memberName: "alpha", time: rig.time, logger: logger) {
+        return ClusterPathGuard(
+            store, configuredLocation: "the new place", memberName: "alpha", time: rig.time, logger: logger
+        ) {
             let number = asked.next()
             return (.empty, places[min(number, places.count) - 1])
         }

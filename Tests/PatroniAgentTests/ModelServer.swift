@@ -194,7 +194,8 @@ actor ModelServer: AllServerCapabilities {
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let asked = time.now
-        return ServerReading(status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, requestedAt: asked)
+        return ServerReading(
+            status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, requestedAt: asked)
     }
 
     // MARK: long tasks
@@ -225,7 +226,9 @@ actor ModelServer: AllServerCapabilities {
         }
         if troubles.startFails { throw JobFailure("it does not start") }
         let isPrimary = if case .primary = start { true } else { false }
-        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: isPrimary) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: isPrimary) {
+            throw JobFailure(refusal)
+        }
         switch start {
         case .primary: become(.primary)
         case .standby(let upstream):

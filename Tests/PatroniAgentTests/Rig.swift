@@ -124,7 +124,8 @@ final class Rig: Sendable {
             DCSTimings(ttl: settings.ttl, loopWait: settings.loopWait, retryTimeout: settings.retryTimeout))
         let callbacks = HeardCallbacks()
         let status = StatusHolder(
-            StatusSnapshot(name: name, scope: "model", patroniVersion: "0", serverObservedAt: time.now, nextCycleDueAt: time.now))
+            StatusSnapshot(
+                name: name, scope: "model", patroniVersion: "0", serverObservedAt: time.now, nextCycleDueAt: time.now))
         let ports = AgentPorts(
             time: time, dcs: store, server: ManagedServer(server), peers: ModelPeers(world: world),
             callbacks: callbacks,

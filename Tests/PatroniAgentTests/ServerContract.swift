@@ -49,8 +49,9 @@ struct ServerContract: Sendable {
         ]
         let name = "promotion, called off when told"
         let seen = await attempt(name) { server throws(JobFailure) in
-            try await server.postmaster.promote(TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600))
-            {
+            try await server.postmaster.promote(
+                TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
+            ) {
                 JobToken.current.cancel()
             }
         }
@@ -70,8 +71,9 @@ struct ServerContract: Sendable {
     private var stop: Deed { { server throws(JobFailure) in try await server.postmaster.stop(.fast, by: nil) } }
     private var promote: Deed {
         { [time] server throws(JobFailure) in
-            try await server.postmaster.promote(TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600))
-            {}
+            try await server.postmaster.promote(
+                TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
+            ) {}
         }
     }
 

@@ -20,10 +20,14 @@ import Testing
         #expect(try await rig.leader == "alpha")
         await alpha.server.trouble { $0.looksHang = true }
         for _ in 1...2 {
-            guard case .held(let before) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "no key") }
+            guard case .held(let before) = await alpha.probe.lease.currentLease else {
+                throw RigFailure(text: "no key")
+            }
             _ = await alpha.probe.runCycle()
             guard case .unresponsive = await alpha.probe.serverStatus else { throw RigFailure(text: "it answered") }
-            guard case .held(let end) = await alpha.probe.lease.currentLease else { throw RigFailure(text: "the key is lost") }
+            guard case .held(let end) = await alpha.probe.lease.currentLease else {
+                throw RigFailure(text: "the key is lost")
+            }
             #expect(end > before)
         }
         await alpha.server.trouble { $0.looksHang = false }
@@ -37,7 +41,8 @@ import Testing
         let ours = try #require(SystemIdentifier("7000000000000000001"))
         let silent = ServerStatus.unresponsive("no answer in 2 s")
         func look(_ state: ControlState, _ status: ServerStatus) -> ServerObservation {
-            ServerObservation(directory: .initialized(ControlData(systemIdentifier: ours, state: state)), status: status)
+            ServerObservation(
+                directory: .initialized(ControlData(systemIdentifier: ours, state: state)), status: status)
         }
         #expect(look(.inProduction, silent).mayBeWritable)
         #expect(!look(.inArchiveRecovery, silent).mayBeWritable)

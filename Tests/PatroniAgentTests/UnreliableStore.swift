@@ -83,7 +83,9 @@ final class UnreliableStore: DCSClient {
         }
         return try result.get()
     }
-    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster { try await readCluster(by: deadline) }
+    func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
+        try await readCluster(by: deadline)
+    }
     func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) { await store.acquireLeader(by: deadline) }
     }

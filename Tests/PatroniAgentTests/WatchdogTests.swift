@@ -44,7 +44,9 @@ private struct Leashed: LeaseGuard {
     func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
     var summary: String? { nil }
-    func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.applySettings(settings ?? watchdog, cluster) }
+    func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) {
+        dog.applySettings(settings ?? watchdog, cluster)
+    }
 }
 
 @Suite("Watchdog") struct WatchdogTests {

@@ -29,6 +29,8 @@ import Testing
     }
 
     @Test func `a blank within a name is no list`() {
-        #expect(Address.containsInvalidHost("a b") && Address.containsInvalidHost("a, b c") && !Address.containsInvalidHost("a , b"))
+        #expect(
+            Address.containsInvalidHost("a b") && Address.containsInvalidHost("a, b c")
+                && !Address.containsInvalidHost("a , b"))
     }
 }

@@ -141,7 +141,9 @@ import Testing
 
     @Test func `defaults pass their own checks`() {
         for setting in Schema.local + Schema.dynamic {
-            if let value = setting.defaultValue { #expect(setting.validationError(for: value) == nil, "\(setting.path)") }
+            if let value = setting.defaultValue {
+                #expect(setting.validationError(for: value) == nil, "\(setting.path)")
+            }
         }
     }
 }

@@ -140,7 +140,8 @@ import Testing
         shared: String, written: String?, layer: String, note: String?
     ) {
         let running = ParameterReading(
-            name: "work_mem", value: written ?? "4MB", context: "user", source: "configuration file", defaultValue: "4MB",
+            name: "work_mem", value: written ?? "4MB", context: "user", source: "configuration file",
+            defaultValue: "4MB",
             entries: written.map { [.init(file: "/data/postgresql.conf", value: $0)] } ?? [])
         let found = explain(
             "work_mem", dynamic: ["postgresql": ["parameters": ["work_mem": .string(shared)]]], running: running)

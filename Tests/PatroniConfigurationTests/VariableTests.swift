@@ -29,7 +29,8 @@ import Testing
     static let withoutEffect: Set = ["log.static_fields"]
 
     static let settings = Schema.local.filter {
-        !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Accepted for compatibility") && !withoutEffect.contains($0.path)
+        !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Accepted for compatibility")
+            && !withoutEffect.contains($0.path)
     }
 
     /// Another value than the default and than ``member``'s.

@@ -65,8 +65,11 @@ import Testing
         let page: JSONObject = ["at": "2033-05-18T03:33:30+00:00", "recent": []]
         var present = page
         present["last_failure"] = .some(.null)
-        #expect(ProvisionalChange.RollbackMember(WhyReport.Response(member: "old", kind: .page(.object(page))), at: now) == nil)
-        #expect(ProvisionalChange.RollbackMember(WhyReport.Response(member: "patroni", kind: .unsupported), at: now) == nil)
+        #expect(
+            ProvisionalChange.RollbackMember(WhyReport.Response(member: "old", kind: .page(.object(page))), at: now)
+                == nil)
+        #expect(
+            ProvisionalChange.RollbackMember(WhyReport.Response(member: "patroni", kind: .unsupported), at: now) == nil)
         let undoer = try #require(
             ProvisionalChange.RollbackMember(WhyReport.Response(member: "new", kind: .page(.object(present))), at: now))
         #expect(undoer.clockAhead == .seconds(10))
@@ -77,7 +80,8 @@ import Testing
             return trial.rollbackNotice(try trial.addingRollbackRecord(["ttl": 30], over: ["ttl": 40], now), nil)
         }
         #expect(
-            try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless"))
+            try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless")
+        )
         // A replica waits for two turns and five seconds.
         let late = try promise(isLeader: false)
         #expect(late.hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(325))) by new ("), "\(late)")
@@ -113,7 +117,9 @@ import Testing
     }
 
     @Test func `rubbish is no schedule either`() {
-        #expect(throws: ControlError.self) { try LocalTime.parseSchedule("rubbish", now: WallTime(secondsSince1970: 0)) }
+        #expect(throws: ControlError.self) {
+            try LocalTime.parseSchedule("rubbish", now: WallTime(secondsSince1970: 0))
+        }
     }
 
     static let addresses: [(String, JSONObject)] = [

@@ -87,7 +87,8 @@ import Testing
         func gaps(_ answers: LostReport.Response...) -> Int {
             var report = LostReport(history: history)
             for answer in answers { report.add(answer) }
-            #expect(report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.incompletenessReasons.isEmpty)
+            #expect(
+                report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.incompletenessReasons.isEmpty)
             return report.incompletenessReasons.count
         }
         #expect(gaps(.divergedWAL([first, second])) == 0)
@@ -103,7 +104,8 @@ import Testing
     @Test func `an interrupted transaction is rolled back and is not exact`() throws {
         let lost = tail("pg1", 1, 0x500_0148, loss)
         let sent: [LossEvent] = [
-            .begin(LostTransaction(transactionID: 7, committedAt: lost.discardedAt)), .statement("INSERT INTO t VALUES (1);"),
+            .begin(LostTransaction(transactionID: 7, committedAt: lost.discardedAt)),
+            .statement("INSERT INTO t VALUES (1);"),
         ]
         var parser = LossEventParser()
         let events = parser.parse(Array((sent.map { $0.line + "\n" }.joined() + "DELETE FROM t").utf8))

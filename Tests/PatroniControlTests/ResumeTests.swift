@@ -43,7 +43,8 @@ private struct InteractiveTerminal: Terminal {
         let both = cluster(["alpha": .primary, "beta": .replica])
         #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
         #expect(
-            FormerPrimaryCheck.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable") == true)
+            FormerPrimaryCheck.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable")
+                == true)
         #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
         #expect(FormerPrimaryCheck.problem(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
         let restarted = cluster(["alpha": .replica], syncLeader: "alpha")

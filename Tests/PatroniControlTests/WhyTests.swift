@@ -12,10 +12,13 @@ import Testing
 
     private func story(_ member: MemberName, _ before: SteadyState?, _ after: SteadyState?, _ seconds: Int) -> JSON {
         let at = noon + .seconds(seconds)
-        let line = TransitionReport.Line(at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", ruleExplanation: "Why.")
+        let line = TransitionReport.Line(
+            at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", ruleExplanation: "Why.")
         return .object(
-            TransitionReport(member: member, before: before, after: after, began: at, ended: at + .milliseconds(20), lines: [line])
-                .json)
+            TransitionReport(
+                member: member, before: before, after: after, began: at, ended: at + .milliseconds(20), lines: [line]
+            )
+            .json)
     }
 
     private func page(_ change: JSON, _ leaderChange: JSON? = nil, nobody: JSON = .null) -> WhyReport.Response.Kind {

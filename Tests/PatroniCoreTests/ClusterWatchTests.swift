@@ -92,7 +92,8 @@ import Testing
         #expect(
             told(of: [.written, .unconfirmed, .unconfirmed, .written])
                 == [blocked, "writes on alpha get through again"])
-        #expect(told(of: [.unconfirmed, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
+        #expect(
+            told(of: [.unconfirmed, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
         #expect(
             told(of: [.readOnly("default_transaction_read_only")])
                 == ["writes on alpha don't get through: default_transaction_read_only is on"])

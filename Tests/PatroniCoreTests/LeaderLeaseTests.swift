@@ -33,7 +33,9 @@ import Testing
 
     @Test func `a leader that loses the store and stops`() {
         var life = Life()
-        life.row(0, "asks for the free key") { $0.question = $0.lease.beginRace(basedOn: .healthy, at: $1, me: "alpha") }
+        life.row(0, "asks for the free key") {
+            $0.question = $0.lease.beginRace(basedOn: .healthy, at: $1, me: "alpha")
+        }
         life.row(2, "has it") { life, _ in life.answered(.held(for: .seconds(30))) }
         life.row(10, "asks again") { $0.question = $0.lease.beginLockRequest(at: $1, me: "alpha") }
         life.row(12, "it is confirmed") { life, _ in life.answered(.held(for: .seconds(30))) }
@@ -212,7 +214,8 @@ import Testing
         let earlyAsked = lease.beginLockRequest(at: .start, me: "alpha")
         let early = try #require(earlyAsked)
         lease.beginRelease()
-        #expect(lease.beginLockRequest(at: .start, me: "alpha") == nil, "nobody asks for a key that is being given away")
+        #expect(
+            lease.beginLockRequest(at: .start, me: "alpha") == nil, "nobody asks for a key that is being given away")
         #expect(lease.record(.held(for: .seconds(30)), for: early, ttl: .seconds(30)) == nil)
         #expect(lease.currentLease == .none)
         lease.endRelease(.written(nil))

@@ -129,7 +129,9 @@ import Testing
 
     @Test func `members tell each other what they have found`() {
         var report = UpgradeReport([UpgradeFinding(.ok, "a"), UpgradeFinding(.notice, "b")])
-        (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.replicationClientNames) = (15, "/bin", .seconds(7), ["x"])
+        (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.replicationClientNames) = (
+            15, "/bin", .seconds(7), ["x"]
+        )
         #expect(UpgradeReport(json: .object(report.json)) == report && report.isPossible)
         let newer = UpgradeReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
         #expect(newer?.isPossible == false)

@@ -62,7 +62,8 @@ import Testing
     }
 
     @Test func `a replica is reinitialised from a replica marked for it, or from the leader`() {
-        let from = { (source: CloneSource) in OperatorRequestOutcome.begin(.reinitialize(from: source), cancelling: nil) }
+        let from = { (source: CloneSource) in OperatorRequestOutcome.begin(.reinitialize(from: source), cancelling: nil)
+        }
         #expect(Self.answer(Self.reinitialize) == from(.leader("alpha")))
         let spared = Observation.standby.cluster { $0.change("gamma") { $0 = $0.tagged("clonefrom") } }
         #expect(Self.answer(Self.reinitialize, spared) == from(.replica("gamma")))

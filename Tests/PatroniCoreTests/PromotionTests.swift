@@ -56,7 +56,8 @@ import Testing
         var terms = Self.terms(mode)
         terms.isStrict = isStrict
         let steps = path(
-            .guardsArmed, .scriptEnded, .noInterveningLeader(terms), .syncWritten(.written(KeyVersion("8")), isOurs: false),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(terms),
+            .syncWritten(.written(KeyVersion("8")), isOurs: false),
             .standbyNamesNotSet("busy"), .paused)
         #expect(
             steps.suffix(3)
@@ -84,7 +85,8 @@ import Testing
                 == ["armGuards", "runScript", "askStore", "pause", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet, .timelineNotClaimed("silent"),
+                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+                .timelineNotClaimed("silent"),
                 .paused) == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "pause", "finished"])
     }
 
@@ -96,7 +98,8 @@ import Testing
         }
         #expect(claim(1) { _ in }.newTimeline == Timeline(2))
         #expect(claim(1) { _ in }.skippedTimelines.isEmpty)
-        #expect(claim(1) { $0.claimedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
+        #expect(
+            claim(1) { $0.claimedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
         #expect(claim(1) { $0.claimedTimeline = Timeline(3) }.skippedTimelines == [Timeline(2), Timeline(3)])
         #expect(claim(5) { $0.claimedTimeline = Timeline(3) }.newTimeline == Timeline(6))
         #expect(
@@ -120,7 +123,8 @@ import Testing
 
     @Test func `a promotion that was told and hangs ends with a stopped server, and only then without the key`() {
         let begin: [Promotion.Event] = [
-            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet, .timelineClaimed(Self.claim),
+            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+            .timelineClaimed(Self.claim),
         ]
         func rest(_ events: Promotion.Event...) -> [String] {
             var promotion = Promotion()
@@ -153,7 +157,8 @@ import Testing
         var promotion = Promotion()
         for event: Promotion.Event in [
             .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-            .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim), .promoted,
+            .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim),
+            .promoted,
         ] {
             record.append(.init(promotion.next(), event, began: .start, took: .milliseconds(3)))
             promotion.record(event)

@@ -121,7 +121,8 @@ import Testing
         (.releasedOnSystemIdentifierMismatch, "released leader key voluntarily due to the system ID mismatch"),
         (.replicaWithoutCluster, "No initialize key in DCS and PostgreSQL is running as replica, aborting start"),
         (
-            .awaitingSchedule(ScheduledTime(.noon, utcOffsetSeconds: 3600)), "Awaiting switchover at 2026-11-21T13:00:00+01:00"
+            .awaitingSchedule(ScheduledTime(.noon, utcOffsetSeconds: 3600)),
+            "Awaiting switchover at 2026-11-21T13:00:00+01:00"
         ),
         (.demotingOnRequest(switchover), "switchover: demoting myself"),
         (.demotingOnRequest(failover), "manual failover: demoting myself"),
@@ -146,7 +147,10 @@ import Testing
         (.serverUnresponsive("x"), "Error communicating with PostgreSQL. Will try again later"),
         (.startFailed("x"), "failed to start postgres"),
         (.bootstrapFailed("x"), "Failed to bootstrap cluster"),
-        (.systemIdentifierChangedWhilePaused(own: .foreign, cluster: .ours), "system ID has changed while in paused mode"),
+        (
+            .systemIdentifierChangedWhilePaused(own: .foreign, cluster: .ours),
+            "system ID has changed while in paused mode"
+        ),
         (
             .noHealthyCandidate(switchover, ["beta": .unreachable]),
             "switchover: no healthy members found, switchover is not possible"

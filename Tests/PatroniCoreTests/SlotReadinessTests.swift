@@ -12,7 +12,8 @@ import Testing
         _ readiness: inout SlotReadiness, ours: UInt32?, there: UInt32 = 100, here: UInt32 = 110
     ) -> [String] {
         readiness.verify(
-            ownHorizon: ours.map { TransactionID($0) }, primary: ["l": TransactionID(there)], local: ["l": TransactionID(here)])
+            ownHorizon: ours.map { TransactionID($0) }, primary: ["l": TransactionID(there)],
+            local: ["l": TransactionID(here)])
     }
 
     @Test func `it is safe once our slot on the primary holds back what it needs, and nothing went before`() {

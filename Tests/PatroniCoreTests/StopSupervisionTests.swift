@@ -37,7 +37,9 @@ import Testing
     @Test func `an ordinary stop is only watched`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...4) { second in
-            Look(control: second < 3 ? .inProduction : .shutDown, clientCount: second < 2 ? 3 : 0, walSenders: [Self.quiet])
+            Look(
+                control: second < 3 ? .inProduction : .shutDown, clientCount: second < 2 ? 3 : 0,
+                walSenders: [Self.quiet])
         }
         #expect(found.isEmpty)
     }
@@ -91,7 +93,8 @@ import Testing
         #expect(
             found == [
                 20: .stopImmediately(.clients), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
-                27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored), 30: .kill(.immediateStopIgnored),
+                27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored),
+                30: .kill(.immediateStopIgnored),
             ])
     }
 
@@ -147,7 +150,9 @@ import Testing
 
     @Test func `an immediate stop has five seconds`() {
         var stop = Self.supervision(.immediate)
-        #expect(Self.steps(&stop, seconds: 0...5) { _ in Look(control: .inProduction) } == [5: .kill(.immediateStopIgnored)])
+        #expect(
+            Self.steps(&stop, seconds: 0...5) { _ in Look(control: .inProduction) } == [5: .kill(.immediateStopIgnored)]
+        )
     }
 }
 

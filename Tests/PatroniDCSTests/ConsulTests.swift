@@ -59,7 +59,9 @@ import Testing
         let (leader, replica) = (try await bench.store("a", ttl: .seconds(2)), try await bench.store("b"))
         let sent = SystemTime().now
         #expect(await leader.acquireLeader(by: bench.soon()) == .held(for: .seconds(2)))
-        while try await replica.readLatestCluster(by: bench.soon()).leader != nil, SystemTime().now < sent + .seconds(60) {
+        while try await replica.readLatestCluster(by: bench.soon()).leader != nil,
+            SystemTime().now < sent + .seconds(60)
+        {
             await bench.pause(0.02)
         }
         #expect(SystemTime().now >= sent + .seconds(2))

@@ -60,7 +60,8 @@ import Testing
         #expect(!failed.succeeded)
         #expect(failed.existingKey?.value == "m1")
         #expect(failed.existingKey?.lease == "7")
-        let done = EtcdTransactionResult(try JSON.parse(#"{"header":{"cluster_id":"1","revision":"9"},"succeeded":true}"#))
+        let done = EtcdTransactionResult(
+            try JSON.parse(#"{"header":{"cluster_id":"1","revision":"9"},"succeeded":true}"#))
         #expect(done.succeeded)
         #expect(done.revision == 9)
     }

@@ -56,7 +56,8 @@ final class KubernetesBench: Sendable {
         relay = try Relay(to: address.host, address.port)
         let access = try Kubeconfig.access([("kubeconfig", Array(text.utf8))], context: "")
         admin = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
+            access: access, bypasses: false, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(),
+            logger: logger)
         try writeKubeconfig("administrator", text, address)
         if server == nil {
             try await make("/api/v1/namespaces", ["metadata": ["name": .string(namespace)]])

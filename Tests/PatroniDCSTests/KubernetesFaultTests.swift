@@ -272,10 +272,12 @@ import Testing
         let access = try KubernetesAccess.find(settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
-            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
+            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(),
+            logger: logger)
         let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
-            namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemTime(), logger: logger)
+            namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemTime(),
+            logger: logger)
         await store.apply(DCSTimings(ttl: .seconds(120), loopWait: .seconds(1), retryTimeout: .seconds(5)))
         return (store, folder)
     }

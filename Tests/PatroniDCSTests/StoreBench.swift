@@ -249,7 +249,8 @@ extension KubernetesDCS {
         switch key {
         case "config", "history", "initialize":
             await write(names.configuration, [KubernetesMetadataEntry(key, value)], if: .always, by: deadline)
-        case "failover": await write(names.failover, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
+        case "failover":
+            await write(names.failover, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
         case "sync": await write(names.sync, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
         case "status", "failsafe":
             await annotateLeaderObjects(

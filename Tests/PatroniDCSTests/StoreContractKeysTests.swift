@@ -296,7 +296,8 @@ import Testing
         #expect(ClusterPath(ClusterID(namespace: "", scope: "ab")).prefix == "/ab/")
         // Every Citus group has keys of its own.
         #expect(
-            ClusterPath(ClusterID(namespace: "service", scope: "ab", group: 0)).absolute("leader") == "/service/ab/0/leader"
+            ClusterPath(ClusterID(namespace: "service", scope: "ab", group: 0)).absolute("leader")
+                == "/service/ab/0/leader"
         )
         await a.close()
     }

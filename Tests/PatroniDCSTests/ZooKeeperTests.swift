@@ -90,7 +90,8 @@ import Testing
         let creations = try #require(seen[0].state).childCreations
         func replace(_ name: String, after creations: Int64) async throws -> Int32 {
             let changes: [ZooKeeperChange] = [
-                .createSequential("\(folder)/turn-"), .delete("\(folder)/turn-\(Int(creations).padded(10))", version: -1),
+                .createSequential("\(folder)/turn-"),
+                .delete("\(folder)/turn-\(Int(creations).padded(10))", version: -1),
                 .check("\(folder)/leader", version: 0), .delete("\(folder)/leader", version: 0),
                 .create("\(folder)/leader", name, isEphemeral: true),
             ]

@@ -221,7 +221,8 @@ import Testing
         let (stranger, children) = try await disguisedServer()
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
-        fencer.setPostmaster(FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
+        fencer.setPostmaster(
+            FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))

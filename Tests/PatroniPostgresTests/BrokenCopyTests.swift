@@ -154,7 +154,9 @@ private struct BrieflySleepingTime: TimeSource {
             programs.programNames["pg_basebackup"] = String(repeating: "../", count: 20) + script.dropFirst()
             let creation = ReplicaCreation(two.server, programs, logger: testLogger, time: BrieflySleepingTime())
             #expect(try await creation.create(from: one.endpoint) == "basebackup")
-            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CloneMarker.path(two.server.files.dataDirectory)))
+            #expect(
+                !FileReading.exists(FilePath(left))
+                    && !FileReading.exists(CloneMarker.path(two.server.files.dataDirectory)))
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             #expect(try await two.value("SELECT count(*) FROM t") == "100")

@@ -198,7 +198,8 @@ import Testing
         (.cannotConnect(.refused, message: ""), true),
         (.cannotConnect(.startingUp, message: "the database system is shutting down"), true),
         (
-            .server(ServerErrorResponse(sqlState: "25006", message: "cannot execute UPDATE in a read-only transaction")),
+            .server(
+                ServerErrorResponse(sqlState: "25006", message: "cannot execute UPDATE in a read-only transaction")),
             true
         ),
         (.server(ServerErrorResponse(sqlState: "42883", message: "function citus_add_node does not exist")), false),

@@ -30,7 +30,9 @@ import Testing
     private static let forked = TimelineHistory(
         historyFile: "1\t0/3000000\tno recovery target specified\n2\t0/4000000\tno recovery target specified\n")
 
-    private func isForked(_ verdict: DivergenceVerdict) -> Bool { if case .conflictingTimeline = verdict { true } else { false } }
+    private func isForked(_ verdict: DivergenceVerdict) -> Bool {
+        if case .conflictingTimeline = verdict { true } else { false }
+    }
 
     @Test func `a timeline of the same number that began elsewhere is another one`() {
         let local = LocalWALEnd.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
@@ -109,7 +111,9 @@ import Testing
 
     @Test func `other bytes are another timeline, whatever the numbers say`() {
         let part = TimelineRange(timeline: Timeline(3), begin: Self.lsn("0/5000000"), end: Self.lsn("0/6000000"))
-        for verdict in [DivergenceVerdict.notDiverged, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero)] {
+        for verdict in [
+            DivergenceVerdict.notDiverged, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero),
+        ] {
             #expect(isForked(DivergenceCheck.evaluate(verdict, bytes: .different(at: part.begin), of: part)))
             #expect(DivergenceCheck.evaluate(verdict, bytes: .equal, of: part) == verdict)
             #expect(DivergenceCheck.evaluate(verdict, bytes: .unknown("gone"), of: part) == verdict)

@@ -55,7 +55,8 @@ import Testing
                 var settings = member.server.settings
                 settings.superuser.username = name
                 try AtomicFile.write(
-                    member.server.files.hostBasedAuthentication, HostBasedAuthentication.trustRules(settings), mode: 0o644)
+                    member.server.files.hostBasedAuthentication, HostBasedAuthentication.trustRules(settings),
+                    mode: 0o644)
                 let rules = try await member.value(
                     "SELECT count(*) FROM pg_hba_file_rules WHERE user_name = ARRAY[\(SQLQuoting.literal(name))]")
                 #expect(rules == "2", "\(name)")

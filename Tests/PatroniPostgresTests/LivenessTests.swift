@@ -19,7 +19,8 @@ import Testing
             let monitor = LivenessMonitor(time: time)
             _ = await monitor.checkLiveness(postmaster, by: soon()) { _ in false }
             try await work()
-            guard case .seen(let seen, _) = await monitor.checkLiveness(postmaster, by: soon(), query: { _ in false }) else {
+            guard case .seen(let seen, _) = await monitor.checkLiveness(postmaster, by: soon(), query: { _ in false })
+            else {
                 return false
             }
             return seen == sign

@@ -172,7 +172,8 @@ import Testing
             #expect(await keeper(old).preserve(fork, catalogServer: names) == tail)
 
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
-            let kept = LostWALRepository(data: old.server.files.dataDirectory, wal: old.server.files.walDirectory, directory: nil)
+            let kept = LostWALRepository(
+                data: old.server.files.dataDirectory, wal: old.server.files.walDirectory, directory: nil)
             #expect(kept.all().map(\.tail) == [tail])
             let copy = try WALDirectory(FilePath(folder), timelines: tail.timelines)
             let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)
@@ -184,7 +185,8 @@ import Testing
 
     @Test func `a member that lost nothing keeps nothing and says so`() async throws {
         try await split(alone: ["SELECT 1"]) { old, new, fork in
-            let tail = await keeper(old).preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            let tail = await keeper(old).preserve(
+                fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.loss?.isEmpty == true)
             #expect(tail.directory == nil)
             #expect(tail.summary == "nothing was lost: old had no transaction that the cluster lacks")
@@ -201,7 +203,8 @@ import Testing
 
             var server = old.server
             server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
-            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(fork, catalogServer: names)
+            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(
+                fork, catalogServer: names)
             #expect(nowhere.loss?.rowCount == 1)
             #expect(!nowhere.isPersisted)
             #expect(nowhere.problems.contains { $0.contains("nothing of it could be written down") })

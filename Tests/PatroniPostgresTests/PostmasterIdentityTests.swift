@@ -36,7 +36,9 @@ import Testing
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             #expect(ProcessTable.executable(of: postmaster.pid)?.fileName == ".postgres-wrapped")
             #expect(await attached(server) == postmaster.pid)
-            #expect(BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == server.directory + "/programs")
+            #expect(
+                BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == server.directory
+                    + "/programs")
             let environment = Postmaster.stalePIDEnvironment(in: FilePath(server.data), programName: "postgres")
             #expect(environment.isEmpty, "PostgreSQL would ignore the lock of a server that lives")
 

@@ -13,7 +13,9 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct RemoteSourceTests {
-    private func remote(_ section: JSONObject) throws -> StandbyClusterSource { try #require(StandbyClusterSource(section)) }
+    private func remote(_ section: JSONObject) throws -> StandbyClusterSource {
+        try #require(StandbyClusterSource(section))
+    }
 
     @Test func `the standby leader streams from the remote, through the slot it was given`() throws {
         let server = LocalServer.sample(version: 150_000)
@@ -90,7 +92,8 @@ import Testing
             let address = try #require(ServerAddress(both))
             #expect(await two.rewind.ensureCheckpoint(on: address) == nil, "the primary of the two was found")
             #expect(
-                await two.rewind.checkDivergence(.standby(Timeline(1), replayed: LSN(1)), against: address, by: soon()) == .notDiverged)
+                await two.rewind.checkDivergence(.standby(Timeline(1), replayed: LSN(1)), against: address, by: soon())
+                    == .notDiverged)
             let standby = try #require(
                 ServerAddress(try remote(["host": "127.0.0.1", "port": .int(Int64(two.endpoint.port))])))
             #expect(await one.rewind.ensureCheckpoint(on: standby) != nil)

@@ -20,7 +20,9 @@ import Testing
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 100) AS id")
             let keeper = try await SQLConnection.open(one.superuser, by: soon())
             var slots = DesiredSlots()
-            slots.physical = ["two": DesiredSlot(isExpectedActive: true), "three_x": DesiredSlot(isExpectedActive: true)]
+            slots.physical = [
+                "two": DesiredSlot(isExpectedActive: true), "three_x": DesiredSlot(isExpectedActive: true),
+            ]
             #expect(try await keep(slots, keeper).performedActions == [.create("three_x"), .create("two")])
 
             try await two.clone(from: one)
@@ -54,7 +56,9 @@ import Testing
             // A slot in use is never dropped; one that nobody uses goes.
             try await three.stop()
             slots.physical = [:]
-            try await eventually("the slot to be let go") { try await self.keep(slots, keeper).performedActions.count == 1 }
+            try await eventually("the slot to be let go") {
+                try await self.keep(slots, keeper).performedActions.count == 1
+            }
             #expect(try await one.value("SELECT string_agg(slot_name, ',') FROM pg_replication_slots") == "two")
             await keeper.close()
         }

@@ -43,7 +43,8 @@ import Testing
             }
             try await new.promote()
             #expect(
-                await old.rewind.checkDivergence(try await position(of: old), against: ServerAddress(new.endpoint), by: soon())
+                await old.rewind.checkDivergence(
+                    try await position(of: old), against: ServerAddress(new.endpoint), by: soon())
                     == .notDiverged)
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
@@ -87,7 +88,9 @@ import Testing
 
             let running = LocalWALEnd.standby(
                 Timeline(1), replayed: LSN(try await three.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero)
-            guard case .diverged = await three.rewind.checkDivergence(running, against: ServerAddress(two.endpoint), by: soon())
+            guard
+                case .diverged = await three.rewind.checkDivergence(
+                    running, against: ServerAddress(two.endpoint), by: soon())
             else {
                 Issue.record("the running standby replayed what the new primary never had")
                 return
@@ -108,7 +111,8 @@ import Testing
             // A typo is no reason to give the data up.
             let file = three.server.files.baseConfiguration
             _ = try await three.programs.run("sh", ["-c", "echo 'shared_bufers = 1' >>'\(file)'"], by: soon())
-            guard case .postponed(let why) = await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60)) else {
+            guard case .postponed(let why) = await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60))
+            else {
                 Issue.record("the rewind failed for good")
                 return
             }
@@ -133,7 +137,9 @@ import Testing
             try await two.value("CHECKPOINT")
             try await three.stop()
             for local in [standby, try await position(of: three)] {
-                guard case .conflictingTimeline = await three.rewind.checkDivergence(local, against: ServerAddress(two.endpoint), by: soon())
+                guard
+                    case .conflictingTimeline = await three.rewind.checkDivergence(
+                        local, against: ServerAddress(two.endpoint), by: soon())
                 else {
                     Issue.record("\(local): another timeline 2 was taken for the leader's")
                     continue
@@ -205,14 +211,18 @@ import Testing
         try await pair { old, new in
             let local = LocalWALEnd.standby(Timeline(1), replayed: LSN(1))
             guard
-                case .unknown(let why) = await old.rewind.checkDivergence(local, against: ServerAddress(new.endpoint), by: soon())
+                case .unknown(let why) = await old.rewind.checkDivergence(
+                    local, against: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("a standby was taken for the leader")
                 return
             }
             #expect(!why.isEmpty)
             try await new.stop()
-            guard case .unknown = await old.rewind.checkDivergence(local, against: ServerAddress(new.endpoint), by: soon()) else {
+            guard
+                case .unknown = await old.rewind.checkDivergence(
+                    local, against: ServerAddress(new.endpoint), by: soon())
+            else {
                 Issue.record("a stopped server was taken for the leader")
                 return
             }
@@ -260,7 +270,9 @@ import Testing
             try await member.value("SELECT pg_switch_wal()")
             try await eventually("a segment that waits") {
                 let files = member.server.files
-                return !(await OfflineWALArchiver(files: files, binaries: member.programs, logger: testLogger).pendingFiles())
+                return
+                    !(await OfflineWALArchiver(files: files, binaries: member.programs, logger: testLogger)
+                    .pendingFiles())
                     .isEmpty
             }
             try await member.crash()

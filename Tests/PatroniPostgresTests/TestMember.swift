@@ -103,7 +103,8 @@ final class TestMember: Sendable {
     }
 
     func postmaster() async throws -> Postmaster {
-        try #require(await Postmaster.attach(dataDirectory: server.files.dataDirectory.string, programs: programs, by: soon()))
+        try #require(
+            await Postmaster.attach(dataDirectory: server.files.dataDirectory.string, programs: programs, by: soon()))
     }
 
     func stop(_ mode: StopMode = .fast) async throws {
@@ -113,7 +114,8 @@ final class TestMember: Sendable {
     /// SIGKILL, as after a crash.
     func crash() async throws {
         _ = await (try postmaster()).kill(by: soon())
-        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(
+            dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
     }
 
     func promote() async throws {
@@ -147,7 +149,8 @@ final class TestMember: Sendable {
         {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateOrphans(dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
+        _ = await Postmaster.terminateOrphans(
+            dataDirectory: server.files.dataDirectory, binaries: programs, by: soon(10))
         try? FileTree.remove(FilePath(directory))
     }
 }

@@ -21,7 +21,9 @@ import Testing
     private func restartWithBacklog(_ replica: TestServer, of server: TestServer, _ primary: Postmaster) async throws {
         let delay = [(name: "recovery_min_apply_delay", value: "1h")]
         let first = try await replica.start(delay)
-        let (onPrimary, onReplica) = (ServerInspector(server.settings, .heartbeat), ServerInspector(replica.settings, .heartbeat))
+        let (onPrimary, onReplica) = (
+            ServerInspector(server.settings, .heartbeat), ServerInspector(replica.settings, .heartbeat)
+        )
         for sql in ["CREATE TABLE public.t (n int)", "SELECT pg_switch_wal()", "INSERT INTO public.t VALUES (1)"] {
             _ = try await onPrimary.query(sql, by: soon())
         }

@@ -36,7 +36,8 @@ import Testing
 
     private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
         ConvertedDatabase(
-            systemIdentifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, binDirectory: "/usr/17/bin",
+            systemIdentifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15,
+            binDirectory: "/usr/17/bin",
             retiredPath: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
     }
 
@@ -46,7 +47,8 @@ import Testing
             #expect(layout.blockers(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
             try #require(symlink("missing/", "\(root)/link") == 0)
             #expect(
-                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).stagedDirectory == root.appending("missing.upgrade-data")
+                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).stagedDirectory
+                    == root.appending("missing.upgrade-data")
             )
         }
     }
@@ -75,27 +77,34 @@ import Testing
                 ], in: root)
             try #require(symlink("../rules", "\(root)/data/pg_hba.conf") == 0)
             let files = AuxiliaryFileCopier(
-                oldDirectory: layout.dataDirectory, newDirectory: layout.stagedDirectory, logDirectories: [layout.dataDirectory.appending("log")])
+                oldDirectory: layout.dataDirectory, newDirectory: layout.stagedDirectory,
+                logDirectories: [layout.dataDirectory.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
                 try FileReading.names(in: layout.stagedDirectory)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
             #expect(FileReading.linkTarget(FilePath("\(layout.stagedDirectory)/pg_hba.conf")) == "../rules")
             #expect(
-                text(layout.stagedDirectory, "pg_hba.conf") == "strict" && text(layout.stagedDirectory, "tls/deep/server.key") == "key")
-            #expect(text(layout.stagedDirectory, "log/old.log") == nil && text(layout.stagedDirectory, "PG_VERSION") == "17\n")
+                text(layout.stagedDirectory, "pg_hba.conf") == "strict"
+                    && text(layout.stagedDirectory, "tls/deep/server.key") == "key")
+            #expect(
+                text(layout.stagedDirectory, "log/old.log") == nil
+                    && text(layout.stagedDirectory, "PG_VERSION") == "17\n")
         }
     }
 
     @Test func `only included files inside the new directory are edited`() async throws {
         try await with { root, layout in
             let base = "# gone = 1\r\n  Gone=5\r\ngone_not = 1\ninclude_dir = 'it''s'\ninclude '../outside.conf'\n"
-            try write(["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.stagedDirectory)
+            try write(
+                ["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.stagedDirectory)
             try write(["outside.conf": "gone = 1\nalso_gone = 2"], in: root)
             let files = SettingsFiles([layout.stagedDirectory.appending("base.conf")])
             #expect(files.names == ["gone", "gone_not", "also_gone"])
             #expect(try files.disable(["gone", "also_gone"], below: layout.stagedDirectory) == ["gone"])
-            #expect(text(layout.stagedDirectory, "base.conf") == base.replacing("  Gone", with: "# not in this version:   Gone"))
+            #expect(
+                text(layout.stagedDirectory, "base.conf")
+                    == base.replacing("  Gone", with: "# not in this version:   Gone"))
             #expect(text(layout.stagedDirectory, "it's/a.conf") == "# not in this version: gone 1")
             #expect(text(layout.stagedDirectory, "other.conf") == "gone = 1")
             #expect(text(root, "outside.conf") == "gone = 1\nalso_gone = 2")
@@ -114,7 +123,9 @@ import Testing
             #expect(ConvertedDatabase.read(in: layout) == converted)
             if steps > 0 { try DurableFile.move(layout.dataDirectory, to: retired) }
             if steps > 1 { try ExternalWALDirectory(layout).handOver(wal, retired: retired) }
-            if steps > 2 { try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.dataDirectory) }
+            if steps > 2 {
+                try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.dataDirectory)
+            }
             if steps > 3 { try DurableFile.move(layout.stagedDirectory, to: layout.dataDirectory) }
             #expect(try converted.swapIntoPlace(in: layout, binaries: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
@@ -156,7 +167,8 @@ import Testing
             let reader = try DetachedProcess.start("/usr/bin/tail", arguments, environment: [:])
             defer { _ = try? reader.send(SIGKILL) }
             let tool = try DetachedProcess.start(
-                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.markerVariable: layout.workspace.path.string])
+                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.markerVariable: layout.workspace.path.string]
+            )
             defer { _ = try? tool.send(SIGKILL) }
             try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemTime())
             #expect(tool.hasExited && !reader.hasExited)

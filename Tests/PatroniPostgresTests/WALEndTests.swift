@@ -72,7 +72,8 @@ import Testing
             { old, new, fork in
                 // The first record has 13 pages, so this erases its end and the commit after it.
                 try erasePages(14, after: damaged, of: old)
-                let tail = await tests.keeper(old).preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+                let tail = await tests.keeper(old).preserve(
+                    fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
                 #expect(tail.loss?.transactionCount == (hasLaterCommit ? 1 : nil))
                 #expect(tail.problems.contains { $0.hasPrefix("could not read the WAL at") })
                 #expect(try #require(tail.endLSN) >= fork.minimumEnd)
@@ -85,7 +86,8 @@ import Testing
         try await tests.split(alone: ["SELECT pg_switch_wal()", "INSERT INTO t VALUES (2)"]) { old, new, fork in
             var keeper = tests.keeper(old)
             keeper.readTimeout = .zero
-            let tail = await keeper.preserve(fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            let tail = await keeper.preserve(
+                fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.loss == nil)
             let copy = try WALDirectory(FilePath(try #require(tail.directory)), timelines: tail.timelines)
             let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)

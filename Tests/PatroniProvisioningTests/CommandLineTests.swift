@@ -56,12 +56,15 @@ import Testing
         let command = try InitCommand.parse(["shop", "--etcd", "https://a:2379/, https://b:2379"])
         let tree = try command.externalDCSSettings(variables: ["PATRONI_ETCD3_USERNAME": "u", "PATRONI_NAME": "other"])
         #expect(tree == ["etcd3": ["hosts": ["a:2379", "b:2379"], "protocol": "https", "username": "u"]])
-        #expect(throws: NodeError.self) { try InitCommand.parse(["shop", "--etcd", "a:b"]).externalDCSSettings(variables: [:]) }
+        #expect(throws: NodeError.self) {
+            try InitCommand.parse(["shop", "--etcd", "a:b"]).externalDCSSettings(variables: [:])
+        }
     }
 
     @Test(arguments: [("consul", "https://127.0.0.1:8501"), ("zookeeper", "a:2181,b:2181"), ("etcd", "a:2379")])
     func `each option names its store as the agent reads it`(_ store: String, _ servers: String) throws {
-        let tree = try #require(try InitCommand.parse(["shop", "--\(store)", servers]).externalDCSSettings(variables: [:]))
+        let tree = try #require(
+            try InitCommand.parse(["shop", "--\(store)", servers]).externalDCSSettings(variables: [:]))
         #expect(try ControlConfiguration(local: tree).dcs.section.hasPrefix(store))
         #expect(IgnoredSettings.inFile(tree, dynamic: [:]).isEmpty)
     }
@@ -82,7 +85,9 @@ import Testing
         defer { try? FileTree.remove(layout.root) }
         var plan = SetupPlan()
         plan.settings = ["postgresql": ["data_dir": "/srv/shop", "connect_address": "10.0.0.1:5432"]]
-        (plan.nextStep, plan.pemFiles, plan.existingServer) = (.database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a"))
+        (plan.nextStep, plan.pemFiles, plan.existingServer) = (
+            .database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a")
+        )
         let machine = NodeRecord(
             scope: "shop", name: "pg1", address: "10.0.0.1", role: .founder, runsEtcd: true, stage: .settingUp(plan))
         try machine.write(layout)

@@ -67,7 +67,9 @@ import Testing
     }
 
     @Test func `the operator is told of each member that is not well`() {
-        func condition(_ states: String) -> EtcdHealth { EtcdHealth(clusterStatus: survey(states), address: "10.0.0.1") }
+        func condition(_ states: String) -> EtcdHealth {
+            EtcdHealth(clusterStatus: survey(states), address: "10.0.0.1")
+        }
         #expect(condition("www").problems.isEmpty)
         #expect(condition("wwd").summary == "etcd 3.4.23: 2 of 3 voters answer, pg1 leads, 0 B of 2.0 GB.")
         #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 does not answer") == true)

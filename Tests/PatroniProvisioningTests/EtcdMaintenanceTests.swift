@@ -34,7 +34,8 @@ import Testing
             #expect(await complaint { try settings.write(for: node.record, joining: [bad]) }.contains("invalid etcd"))
             #expect(try OwnedFile.read(node.layout.etcdSettings) == plain)
             #expect(member("a" + text, "https://10.0.0.2:2380").label == "10.0.0.2")
-            #expect(EtcdClusterStatus.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
+            #expect(
+                EtcdClusterStatus.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
             var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.1")
             invitation.etcdMembers = [bad]
             #expect(throws: NodeError.self) { try invitation.validate() }

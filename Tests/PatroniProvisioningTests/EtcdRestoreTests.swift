@@ -77,7 +77,9 @@ import Testing
             try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.stateDirectory)
                 == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
         #expect(Set(plans.map(\.id)).count == 1)
-        #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.stateDirectory, force: false) }.contains("--force"))
+        #expect(
+            await complaint { try await plans[0].rehearse(in: pg1.layout.stateDirectory, force: false) }.contains(
+                "--force"))
 
         func restore(_ index: Int) async throws {
             nodes[index].stopEtcd()

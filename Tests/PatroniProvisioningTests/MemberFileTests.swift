@@ -25,7 +25,8 @@ import Testing
     }
 
     private func agent(_ tree: JSONObject) throws -> LayeredConfiguration {
-        let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": LocalConfigurationFile.text(tree)])
+        let loader = ConfigurationLoader(
+            path: nil, environment: ["PATRONI_CONFIGURATION": LocalConfigurationFile.text(tree)])
         return try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
     }
 
@@ -73,6 +74,7 @@ import Testing
         #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"] == ["work_mem": "9MB", "wal_log_hints": "on"])
         #expect(tree["postgresql"]?["parameters"]?["ssl_cert_file"] == "/etc/ssl/own.pem")
         #expect(tree["postgresql"]?["pg_hba"]?.array?.last == "local all all peer")
-        #expect(joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberIdentity.string))
+        #expect(
+            joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberIdentity.string))
     }
 }

@@ -38,9 +38,10 @@ import Testing
     }
 
     private func settings(_ node: TestMachine, etcd: TestMachine) -> JSONObject {
-        var tree = MemberSettings(layout: node.layout, name: node.record.name, address: etcd.record.address).firstMember(
-            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5432),
-            .init(superuser: "a", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
+        var tree = MemberSettings(layout: node.layout, name: node.record.name, address: etcd.record.address)
+            .firstMember(
+                scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5432),
+                .init(superuser: "a", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         tree["bootstrap"] = .none
         return tree
     }
@@ -108,7 +109,8 @@ import Testing
     @Test func `a survivor is assessed from its own copy, and is promoted on request`() async throws {
         let (pg1, admin) = try await first()
         let pg2 = try await join(2, to: pg1)
-        try OwnedFile.write(pg2.layout.configurationFile, LocalConfigurationFile.text(settings(pg2, etcd: pg2)), for: .all)
+        try OwnedFile.write(
+            pg2.layout.configurationFile, LocalConfigurationFile.text(settings(pg2, etcd: pg2)), for: .all)
         let own = try EtcdAdmin(pg2.host, pg2.record)
         let keys = [
             "config": #"{"synchronous_mode": true}"#, "leader": "pg1", "failsafe": #"{"pg1": "https://a"}"#,

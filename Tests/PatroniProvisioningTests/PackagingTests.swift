@@ -11,7 +11,9 @@ import Testing
         try OwnedFile.read(FilePath("\(projectRoot)/deploy/systemd/\(unit)")).split(separator: "\n")
     }
 
-    @Test(arguments: [Services.maintenance, Services.joinService]) func `the root services are sandboxed`(_ unit: String) throws {
+    @Test(arguments: [Services.maintenance, Services.joinService]) func `the root services are sandboxed`(
+        _ unit: String
+    ) throws {
         let lines = try lines(unit)
         for setting in ["ProtectSystem=strict", "NoNewPrivileges=yes", "CapabilityBoundingSet=", "SystemCallFilter="] {
             #expect(lines.contains { $0.hasPrefix(setting) }, "\(setting)")

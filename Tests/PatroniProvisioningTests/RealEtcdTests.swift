@@ -31,7 +31,9 @@ import Testing
         try await admin.call(pg1.url, "kv/put", ["key": "YQ=="])
         let snapshots = try FileReading.names(in: pg2.layout.snapshotDirectory)
         #expect(snapshots.count == 1)
-        try await pg2.host.tools.run(["etcdctl", "snapshot", "status", "\(pg2.layout.snapshotDirectory)/\(snapshots[0])"])
+        try await pg2.host.tools.run([
+            "etcdctl", "snapshot", "status", "\(pg2.layout.snapshotDirectory)/\(snapshots[0])",
+        ])
 
         try pg2.startEtcd(joining: added.voters)
         _ = try await joining.promote("127.0.0.2")
@@ -57,8 +59,10 @@ import Testing
                 HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
         }
         try await pg1.certificates(clockOffset: 300).renew()
-        let new = try await CertificateAuthority.firstCertificate(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
-            .hash
+        let new = try await CertificateAuthority.firstCertificate(
+            in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools
+        )
+        .hash
         for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
             #expect(try await pg1.shownCertificate(on: port) == new)
         }
@@ -83,7 +87,8 @@ import Testing
         #expect(refusal.contains("space exceeded"))
         let full = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             let condition = EtcdHealth(
-                clusterStatus: try await admin.clusterStatus(), address: "127.0.0.1", quota: quota, availableSpace: ["pg1": 1 << 30])
+                clusterStatus: try await admin.clusterStatus(), address: "127.0.0.1", quota: quota,
+                availableSpace: ["pg1": 1 << 30])
             guard condition.pendingTask == .freeSpace else { throw NodeError("no alarm is seen") }
             return condition
         }

@@ -40,7 +40,9 @@ final class TestMachine: Sendable {
         record = NodeRecord(
             scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: role, runsEtcd: true,
             stage: .member)
-        for folder in [layout.certificateDirectory, layout.etcdConfigurationDirectory, layout.stateDirectory] { try FileTree.create(folder) }
+        for folder in [layout.certificateDirectory, layout.etcdConfigurationDirectory, layout.stateDirectory] {
+            try FileTree.create(folder)
+        }
         let authority: (certificate: String, key: String)
         if let theirs = cluster?.layout {
             authority = (try OwnedFile.read(theirs.caCertificate), try OwnedFile.read(theirs.caKey))

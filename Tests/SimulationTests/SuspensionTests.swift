@@ -14,7 +14,9 @@ import Testing
     {
         var plan = HistoryPlan(seed: 1, mode: .calm)
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: members)
-        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
+        plan.dynamicConfiguration = [
+            "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true],
+        ]
         plan.dynamicConfiguration.apply(patch: settings)
         (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
         (plan.length, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))

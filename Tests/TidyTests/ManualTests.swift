@@ -62,7 +62,8 @@ import Testing
                 what: "metric", page: "docs/rest-api.md", file: "Sources/PatroniAPI/Status/Metrics.swift",
                 pattern: #""patroni_(\w+)""#),
             Place(
-                what: "obstacle", page: "docs/runbooks/no-leader.md", file: "Sources/PatroniHA/Election/PromotionObstacle.swift",
+                what: "obstacle", page: "docs/runbooks/no-leader.md",
+                file: "Sources/PatroniHA/Election/PromotionObstacle.swift",
                 pattern: #"case \.\w+: "([a-z_]+)""#),
             Place(
                 what: "alert", page: "docs/why.md", file: "examples/prometheus/rules.yml", pattern: #"alert: (\w+)"#),

@@ -36,7 +36,9 @@ actor Dashboard {
         _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writes: WriteProbeCache, _ backend: any APIBackend,
         time: any TimeSource
     ) {
-        (self.status, self.liveStatus, self.writes, self.backend, self.time) = (status, liveStatus, writes, backend, time)
+        (self.status, self.liveStatus, self.writes, self.backend, self.time) = (
+            status, liveStatus, writes, backend, time
+        )
         Task { [weak self] in await self?.beginSampling() }
     }
 
@@ -128,7 +130,8 @@ actor Dashboard {
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: localWriteReport, missingSince: absentMembers.absentSince,
+            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: localWriteReport,
+            missingSince: absentMembers.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
     }
@@ -142,7 +145,11 @@ actor Dashboard {
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
-            if leader == snapshot.name { localWriteReport = await writes.recentReport() } else { localWriteReport = nil }
+            if leader == snapshot.name {
+                localWriteReport = await writes.recentReport()
+            } else {
+                localWriteReport = nil
+            }
             peers.update(
                 await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)

@@ -95,7 +95,9 @@ struct DashboardView {
 extension Assessment.Member {
     /// The fields that the dashboard adds to the member's row of `GET /cluster`.
     fileprivate var json: JSONObject {
-        var out: JSONObject = ["leads": .bool(isLeader), "silent": .bool(isUnreachable), "candidate": .bool(isCandidate)]
+        var out: JSONObject = [
+            "leads": .bool(isLeader), "silent": .bool(isUnreachable), "candidate": .bool(isCandidate),
+        ]
         if level != .good { out["level"] = level == .bad ? "bad" : "warn" }
         out["trouble"] = problem.map { .string($0.brief) }
         out["lag"] = lag.map { .int($0.bytes) }

@@ -25,7 +25,9 @@ struct PeerStatusCache {
     }
 
     mutating func update(_ responses: [MemberName: MemberResponse], at now: Moment, _ wallTime: WallTime) {
-        for (name, response) in responses { lastDCSContact[name] = response.dcsLastSeen ?? lastDCSContact[name] ?? wallTime }
+        for (name, response) in responses {
+            lastDCSContact[name] = response.dcsLastSeen ?? lastDCSContact[name] ?? wallTime
+        }
         (self.responses, polledAt) = (responses, now)
     }
 

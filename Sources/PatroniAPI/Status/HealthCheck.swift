@@ -24,14 +24,17 @@ struct HealthCheck: Sendable {
 
     /// Returns whether the health check at this path depends on the leader lock rather than on the state of PostgreSQL.
     static func isLeaderCheck(_ path: String) -> Bool {
-        path == "/" || path.containsBytes("leader") || path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write")
+        path == "/" || path.containsBytes("leader") || path.containsBytes("master") || path.containsBytes("primary")
+            || path.containsBytes("read-write")
     }
 
     /// Returns true for 200 and false for 503. Paths match by substring, in this order (API-035 to API-046, API-192).
     func passes(_ path: String, _ query: Query = []) -> Bool {
         let path = path == "/" ? "/primary" : path
         let leader = leaderChecks
-        if path.containsBytes("standby_leader") || path.containsBytes("standby-leader") { return leader.isStandbyLeader }
+        if path.containsBytes("standby_leader") || path.containsBytes("standby-leader") {
+            return leader.isStandbyLeader
+        }
         if path.containsBytes("leader") { return leader.isLeader }
         if path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write") {
             return leader.isPrimary
@@ -43,7 +46,9 @@ struct HealthCheck: Sendable {
         let replica = { isReplica(query, leader) }
         let leads = leader.isPrimary || leader.isStandbyLeader
         if path.containsBytes("replica") { return replica() }
-        if path.containsBytes("read-only"), !path.containsBytes("sync"), !path.containsBytes("quorum") { return leads || replica() }
+        if path.containsBytes("read-only"), !path.containsBytes("sync"), !path.containsBytes("quorum") {
+            return leads || replica()
+        }
         if path.containsBytes("health") { return server.isRunning }
         // Only the DCS records which standbys are synchronous (API-046, API-199).
         guard snapshot.cluster != nil else { return false }
@@ -98,7 +103,9 @@ struct HealthCheck: Sendable {
         if let desired = Self.value("replication_state", query), desired != server.standby?.replicationState {
             return false
         }
-        guard let limit = Self.value("lag", query).flatMap({ SettingNumber.integer($0, unit: "B") }) else { return true }
+        guard let limit = Self.value("lag", query).flatMap({ SettingNumber.integer($0, unit: "B") }) else {
+            return true
+        }
         return !isLagging(from: server.replayed, limit: limit)
     }
 

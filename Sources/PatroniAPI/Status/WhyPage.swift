@@ -58,7 +58,9 @@ struct WhyPage: Sendable {
     /// Whether sealed failover is possible, or why a failover has to wait for the leader lock to expire. Nil unless the
     /// cluster uses synchronous mode or `sealed_failover: always`.
     private var sealedFailoverStatus: JSONObject? {
-        guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover, let cluster = snapshot.cluster else {
+        guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover,
+            let cluster = snapshot.cluster
+        else {
             return nil
         }
         let obstacle = cluster.reportedSealingObstacle(snapshot.settings)

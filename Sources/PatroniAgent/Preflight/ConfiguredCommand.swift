@@ -23,14 +23,16 @@ struct ConfiguredCommand: Sendable {
     let kind: Kind
 
     /// Returns a finding for each command that cannot be executed, or a single finding if all can. This call blocks.
-    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Finding] {
+    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Finding]
+    {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
         let problems = commands.compactMap(\.finding)
         if commands.isEmpty || !problems.isEmpty { return problems }
         return [.ok("commands", "found: \(commands.map(\.setting).joined(separator: ", "))")]
     }
 
-    private static func all(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Self] {
+    private static func all(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Self]
+    {
         var commands: [Self] = []
         func add(_ setting: String, _ text: String?, _ kind: Kind = .direct) {
             guard let text, !text.isEmpty else { return }
@@ -100,7 +102,9 @@ struct ConfiguredCommand: Sendable {
     }
 
     private var problem: String? {
-        guard let name = ParsedCommand(text)?.executable else { return "the command is empty or has an unmatched quote" }
+        guard let name = ParsedCommand(text)?.executable else {
+            return "the command is empty or has an unmatched quote"
+        }
         guard let path = Self.executableFile(name) else {
             if !name.contains("/") { return "could not find \"\(name)\" in PATH" }
             return FileReading.exists(FilePath(name))

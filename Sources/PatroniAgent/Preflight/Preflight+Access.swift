@@ -21,10 +21,12 @@ extension Preflight {
             try await SQLConnection.open(postgres.agentConnection, by: time.now + .seconds(5)).close()
             return .ok(name, "accepted by PostgreSQL")
         } catch {
-            guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause) else { return nil }
+            guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause)
+            else { return nil }
             if refusal.cause == .credentials { return Finding(name, .failure, refusal.message, remedy: refusal.advice) }
             guard access?.verdict == .allowed else {
-                return Finding(name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
+                return Finding(
+                    name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
             }
             return Finding(
                 name, .warning, refusal.message,

@@ -41,7 +41,8 @@ extension Preflight {
                     remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
         }
         await dcs.close()
-        let (rights, manifest) = Self.permissionFindings(await DCSProbe.checkPermissions(local, time: time, by: deadline))
+        let (rights, manifest) = Self.permissionFindings(
+            await DCSProbe.checkPermissions(local, time: time, by: deadline))
         findings += rights
         if let leaves = await DCSProbe.leavesWhenStopped(local, time: time, by: deadline) {
             findings.append(Self.consulFinding(leaves: leaves))
@@ -77,13 +78,15 @@ extension Preflight {
             var findings: [Finding] = []
             if !needed.isEmpty {
                 findings.append(
-                    Finding("rights", .failure, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
+                    Finding(
+                        "rights", .failure, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
             }
             for right in missing {
                 guard case .optional(let purpose) = right.necessity else { continue }
                 findings.append(
                     Finding(
-                        "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)"))
+                        "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)")
+                )
             }
             // Emit the complete Role for each namespace with a missing permission, because applying a partial one would
             // remove the other permissions.

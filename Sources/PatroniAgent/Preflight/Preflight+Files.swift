@@ -48,7 +48,8 @@ extension Preflight {
         }
         guard SystemInfo.isWritable(directory) else {
             return Finding(
-                "config_dir", .failure, "\(directory) can't be written to", remedy: "chown it to uid \(SystemInfo.userID)")
+                "config_dir", .failure, "\(directory) can't be written to",
+                remedy: "chown it to uid \(SystemInfo.userID)")
         }
         return .ok("config_dir", directory.string)
     }

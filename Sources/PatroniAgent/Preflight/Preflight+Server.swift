@@ -20,7 +20,8 @@ extension Preflight {
         if let found = SystemUser.current { return .ok("user", "\(found.name) (uid \(user))") }
         let isNeeded = !FileReading.exists(postgres.dataDirectory.appending("PG_VERSION"))
         return Finding(
-            "user", isNeeded ? .failure : .warning, "uid \(user) has no name", remedy: BootstrapError.missingUserNameHint)
+            "user", isNeeded ? .failure : .warning, "uid \(user) has no name",
+            remedy: BootstrapError.missingUserNameHint)
     }
 
     func binariesFinding(_ version: Int?) -> Finding {
@@ -47,7 +48,8 @@ extension Preflight {
         guard DataDirectoryRemoval.isRemovable(path) else {
             return [
                 Finding(
-                    "data directory", .failure, "\(path) belongs to the system: it would never be emptied for a new copy",
+                    "data directory", .failure,
+                    "\(path) belongs to the system: it would never be emptied for a new copy",
                     remedy: "set postgresql.data_dir to a directory of its own, without .. in it")
             ]
         }
@@ -69,7 +71,8 @@ extension Preflight {
         if SystemInfo.isWritable(parent) { return .ok("data directory", "\(path) will be made") }
         return Finding(
             "data directory", .failure, "\(path) is not there, and uid \(SystemInfo.userID) may not write to \(parent)",
-            remedy: "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(SystemInfo.userID) \(parent)"
+            remedy:
+                "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(SystemInfo.userID) \(parent)"
         )
     }
 
@@ -111,11 +114,13 @@ extension Preflight {
         let detail = "\(formatSize(space.available)) of \(formatSize(space.size)) free"
         if space.isReadOnly { return Finding("free space", .failure, "the file system is mounted read-only") }
         if space.available < 64 << 20 {
-            return Finding("free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
+            return Finding(
+                "free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
         }
         // Warn below the space for sixteen WAL segments and a checkpoint, or below 5% of the volume.
         if space.available < 1 << 30 || space.available < space.size / 20 {
-            return Finding("free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
+            return Finding(
+                "free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
         }
         return .ok("free space", detail)
     }
@@ -143,7 +148,8 @@ extension Preflight {
         if refused.isEmpty { return [.ok("places", "all that is written to can be written to")] }
         return refused.map { name, directory in
             Finding(
-                "places", name == "flight_record.path" ? .warning : .failure, "\(name): \(directory) can't be written to",
+                "places", name == "flight_record.path" ? .warning : .failure,
+                "\(name): \(directory) can't be written to",
                 remedy: "let \(name) point to a volume; with a read-only root file system to an emptyDir")
         }
     }
@@ -167,7 +173,8 @@ extension Preflight {
             if name == local.name.text, patroni["scope"]?.string == local.scope {
                 return .ok("REST API's port", "\(port): this member's agent runs already")
             }
-            return Finding("REST API's port", .failure, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
+            return Finding(
+                "REST API's port", .failure, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
         }
         return await portFinding("REST API's port", port, at: listen.host)
     }

@@ -60,7 +60,9 @@ struct Preflight: Sendable {
     }
 
     private var accessFinding: Finding {
-        guard let openness = configuration.unprotectedAPIWarning else { return .ok("REST API's access", "not open to everybody") }
+        guard let openness = configuration.unprotectedAPIWarning else {
+            return .ok("REST API's access", "not open to everybody")
+        }
         return Finding("REST API's access", .warning, openness)
     }
 }

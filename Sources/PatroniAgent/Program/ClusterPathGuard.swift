@@ -35,7 +35,8 @@ actor ClusterPathGuard: DCSClient {
     /// Wraps the DCS client `inner`. `configuredLocation` describes the configured location of the cluster's keys, for
     /// use in messages.
     init(
-        _ inner: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource, logger: Logger,
+        _ inner: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource,
+        logger: Logger,
         search: @escaping Search
     ) {
         self.inner = inner
@@ -52,7 +53,9 @@ actor ClusterPathGuard: DCSClient {
             binDirectory: member.postgres.binDirectory, programNames: member.postgres.binaryNames)
         let reader = ControlDataReader(
             dataDirectory: member.postgres.dataDirectory, binaries: binaries, time: time)
-        self.init(inner, configuredLocation: places.configuredLocation, memberName: member.name, time: time, logger: logger) {
+        self.init(
+            inner, configuredLocation: places.configuredLocation, memberName: member.name, time: time, logger: logger
+        ) {
             (await reader.inspect(by: time.now + .seconds(5)), await places.scan())
         }
     }
@@ -77,7 +80,8 @@ actor ClusterPathGuard: DCSClient {
     private func verifyLocation(by deadline: Moment) async throws(DCSError) {
         let response = currentSearch()
         guard let (home, text) = await response.value(by: deadline, time: time) else {
-            throw DCSError(.unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
+            throw DCSError(
+                .unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
         }
         guard let text else { return }
         logResult(text, home)
@@ -128,7 +132,9 @@ actor ClusterPathGuard: DCSClient {
     ) async -> LeaderLockResponse { await inner.takeOver(sync, ifVersion: ifVersion, by: deadline) }
     nonisolated func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
-    ) async -> LeaderLockResponse { await inner.takeOver(from: leader, writing: successors, ifVersion: ifVersion, by: deadline) }
+    ) async -> LeaderLockResponse {
+        await inner.takeOver(from: leader, writing: successors, ifVersion: ifVersion, by: deadline)
+    }
     nonisolated func writeSuccessors(
         _ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome { await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline) }

@@ -101,7 +101,9 @@ package struct PatroniCommand: AsyncParsableCommand {
     /// Prints the warnings for a rejected configuration, because the cause might be a quote or an invisible character
     /// that the error does not mention.
     private static func printWarnings(_ loaded: LocalConfiguration) {
-        for warning in loaded.warnings + ConfigurationWarnings.inFile(loaded.values) { Output.printError("warning: \(warning)") }
+        for warning in loaded.warnings + ConfigurationWarnings.inFile(loaded.values) {
+            Output.printError("warning: \(warning)")
+        }
     }
 
     private func generateConfiguration() async throws {

@@ -97,7 +97,8 @@ struct PatroniProgram: Sendable {
             await ports.dcs.close()
             await ports.citus?.groups.close()
         }
-        let isDone = await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.waitForCallbacks() } != nil
+        let isDone =
+            await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.waitForCallbacks() } != nil
         if !isDone { log.warning("a callback still runs: the agent ends without it, and it goes on alone") }
     }
 

@@ -43,7 +43,9 @@ struct SystemHost: AgentHost {
         return result ?? "the disk doesn't answer"
     }
 
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String? {
+    func saveDynamicConfiguration(
+        _ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource
+    ) async -> String? {
         await write(copy.path, copy.text, by: deadline, time: time)
     }
 

@@ -49,7 +49,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case ttl, loopWait, retryTimeout, maximumLagOnFailover, checkTimeline, primaryStartTimeout, primaryStopTimeout
-        case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover, allowsAsyncSealedFailover = "sealsAlways"
+        case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover,
+            allowsAsyncSealedFailover = "sealsAlways"
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
         case removeDataDirectoryOnDivergedTimelines

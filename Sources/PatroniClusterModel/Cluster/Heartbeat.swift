@@ -42,7 +42,9 @@ package struct SealingStatus: Sendable, Hashable, Codable {
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
 
-    private enum CodingKeys: String, CodingKey { case unreachableLeader = "missed", sealedVersion = "sealed", unresponsiveMembers = "unanswered" }
+    private enum CodingKeys: String, CodingKey {
+        case unreachableLeader = "missed", sealedVersion = "sealed", unresponsiveMembers = "unanswered"
+    }
 
     package init(unreachableLeader: MemberName? = nil, sealedVersion: KeyVersion? = nil) {
         self.unreachableLeader = unreachableLeader

@@ -46,7 +46,8 @@ package struct Member: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, version, proxyURL, awaitsCheckpoint, tags, pendingRestart
         case pendingRestartReason, position, replayedPosition, receivedPosition, replicationState, timeline
-        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealing, instance, conflictingInstance = "contender", upgradeProtocolVersion = "upgradeProtocol"
+        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealing, instance, conflictingInstance =
+            "contender", upgradeProtocolVersion = "upgradeProtocol"
     }
 
     package init(name: MemberName) { self.name = name }

@@ -20,7 +20,9 @@ package struct MemberURL: Sendable, Hashable {
     }
 
     /// Returns the URL of the failsafe endpoint for a member's REST API address.
-    package static func failsafeURL(_ address: String) -> String { MemberURL(address)?.url(path: "failsafe") ?? address }
+    package static func failsafeURL(_ address: String) -> String {
+        MemberURL(address)?.url(path: "failsafe") ?? address
+    }
 
     package func url(path: String) -> String { "\(scheme)://\(Endpoint(host: host, port: port))/\(path)" }
 }

@@ -57,7 +57,9 @@ extension MemberName {
     package func matches(_ other: MemberName) -> Bool {
         if text == other.text { return true }
         let (own, theirs) = (text.utf8.count, other.text.utf8.count)
-        if max(own, theirs) > Self.maximumApplicationNameLength, min(own, theirs) <= Self.maximumApplicationNameLength { return normalized == other.normalized }
+        if max(own, theirs) > Self.maximumApplicationNameLength, min(own, theirs) <= Self.maximumApplicationNameLength {
+            return normalized == other.normalized
+        }
         return !(isLowerCase && other.isLowerCase) && text.lowercased() == other.text.lowercased()
     }
 }

@@ -23,7 +23,9 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package let silenceTimeout: Duration
     package var version: KeyVersion?
 
-    private enum CodingKeys: String, CodingKey { case key, leader, standbys, quorum, silenceTimeout = "silence", version }
+    private enum CodingKeys: String, CodingKey {
+        case key, leader, standbys, quorum, silenceTimeout = "silence", version
+    }
 
     package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.promiseDuration)
 
@@ -33,8 +35,9 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     }
 
     /// Creates the `successors` list of `leader`.
-    package init(of leader: MemberName?, _ standbys: [MemberName], after silenceTimeout: Duration, version: KeyVersion? = nil)
-    {
+    package init(
+        of leader: MemberName?, _ standbys: [MemberName], after silenceTimeout: Duration, version: KeyVersion? = nil
+    ) {
         (key, self.leader, self.standbys, quorum) = (.successors, leader, standbys, 0)
         (self.silenceTimeout, self.version) = (max(silenceTimeout, Heartbeat.promiseDuration), version)
     }
@@ -44,7 +47,9 @@ package struct TakeoverList: Sendable, Hashable, Codable {
 
     /// The list's version as used in heartbeats and seals. For the `successors` key it includes the key name, because
     /// `/sync` and `successors` can have equal versions.
-    package var qualifiedVersion: KeyVersion? { key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") } }
+    package var qualifiedVersion: KeyVersion? {
+        key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") }
+    }
 
     package func with(_ version: KeyVersion?) -> TakeoverList {
         var copy = self
@@ -93,7 +98,9 @@ extension ClusterSettings {
 
     /// How long a standby promises not to take over after it receives a heartbeat. With asynchronous replication this
     /// is only the minimum, because the `successors` key stores its own timeout.
-    package var heartbeatPromiseDuration: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration }
+    package var heartbeatPromiseDuration: Duration {
+        takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration
+    }
 }
 
 extension Cluster {

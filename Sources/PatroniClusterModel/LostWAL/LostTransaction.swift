@@ -16,14 +16,17 @@ package struct LostTransaction: Sendable, Hashable {
     /// The transaction's SQL, with one statement or comment per element.
     package var statements: [String] = []
 
-    package init(transactionID: UInt32, committedAt: WallTime) { (self.transactionID, self.committedAt) = (transactionID, committedAt) }
+    package init(transactionID: UInt32, committedAt: WallTime) {
+        (self.transactionID, self.committedAt) = (transactionID, committedAt)
+    }
 
     package var isExact: Bool { reasonsNotToExecute.isEmpty }
 
     /// All fields except the statements.
     package var header: JSONObject {
         [
-            "transaction": .int(Int64(transactionID)), "committed": .string(committedAt.iso8601()), "database": .string(database),
+            "transaction": .int(Int64(transactionID)), "committed": .string(committedAt.iso8601()),
+            "database": .string(database),
             "exact": .bool(isExact), "reasons": .array(reasonsNotToExecute.map(JSON.string)),
             "checks": .array(schemaChecks.map(JSON.string)),
         ]

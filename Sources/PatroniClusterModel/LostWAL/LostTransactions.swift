@@ -39,7 +39,9 @@ package struct DivergedWAL: Sendable, Hashable {
     package var isClone = false
 
     package init(member: MemberName, discardedAt: WallTime, commonTimeline: Timeline, forkLSN: LSN) {
-        (self.member, self.discardedAt, self.commonTimeline, self.forkLSN) = (member, discardedAt, commonTimeline, forkLSN)
+        (self.member, self.discardedAt, self.commonTimeline, self.forkLSN) = (
+            member, discardedAt, commonTimeline, forkLSN
+        )
     }
 
     /// Identifies this record among the member's records of diverged WAL.
@@ -98,7 +100,8 @@ package struct LostRows: Sendable, Hashable {
 extension DivergedWAL {
     package var json: JSONObject {
         var out: JSONObject = [
-            "member": .string(member.text), "at": .string(discardedAt.iso8601()), "timeline": .int(Int64(commonTimeline.rawValue)),
+            "member": .string(member.text), "at": .string(discardedAt.iso8601()),
+            "timeline": .int(Int64(commonTimeline.rawValue)),
             "fork": .string("\(forkLSN)"), "end": endLSN.map { .string("\($0)") } ?? .null,
         ]
         out["system_identifier"] = systemIdentifier.map { .string($0.text) } ?? .null

@@ -36,7 +36,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var failsafeLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving", systemIdentifier
+        case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
+            systemIdentifier
         case failsafeLeader
     }
 

@@ -109,7 +109,9 @@ package struct RunningServer: Sendable, Hashable, Codable {
     /// Set if PostgreSQL rejects the agent's connection. The other properties then do not come from the status query.
     package var loginRefusal: LoginRefusal?
 
-    private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, loginRefusal = "refusal" }
+    private enum CodingKeys: String, CodingKey {
+        case recovery, timeline, version, postmasterStart, loginRefusal = "refusal"
+    }
 
     package init(recovery: Recovery, timeline: Timeline?, version: Int, postmasterStart: WallTime? = nil) {
         self.recovery = recovery

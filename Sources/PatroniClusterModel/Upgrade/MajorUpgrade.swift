@@ -51,7 +51,8 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var advice: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
+        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier,
+            oldTimeline, problem, advice
     }
 
     /// The version of the upgrade protocol, which agents publish in their member keys. Agents with protocol version 1
@@ -220,7 +221,9 @@ extension Cluster {
     /// The system identifier of the cluster's database. Once a major upgrade has replaced the old database, this is the
     /// new database's identifier, even before the `initialize` key is updated.
     package var systemIdentifier: SystemIdentifier? {
-        if let upgrade, upgrade.isCommitted, upgrade.oldIdentifier == initialize.identifier { return upgrade.newIdentifier }
+        if let upgrade, upgrade.isCommitted, upgrade.oldIdentifier == initialize.identifier {
+            return upgrade.newIdentifier
+        }
         return initialize.identifier
     }
 }

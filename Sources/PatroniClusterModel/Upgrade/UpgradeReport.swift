@@ -93,7 +93,8 @@ package struct UpgradeReport: Sendable, Hashable {
             "findings": .array(
                 findings.map { .object(["weight": .string($0.severity.rawValue), "text": .string($0.text)]) }),
             "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(binDirectory),
-            "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(replicationClientNames.map { .string($0) }),
+            "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null,
+            "receivers": .array(replicationClientNames.map { .string($0) }),
             "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
         ]
     }

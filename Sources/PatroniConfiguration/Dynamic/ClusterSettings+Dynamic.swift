@@ -32,7 +32,9 @@ package struct DynamicSettings: Sendable, Hashable {
         warnings += ControlledParameter.read(values.value("postgresql.parameters")?.object ?? JSONObject()).warnings
     }
 
-    private mutating func readClamped(_ reader: SettingsReader, _ path: String, minimum least: Int, spaced: Bool = false) -> Int {
+    private mutating func readClamped(
+        _ reader: SettingsReader, _ path: String, minimum least: Int, spaced: Bool = false
+    ) -> Int {
         let value = reader.integer(path) ?? least
         if value >= least { return value }
         warnings.append("\(path)=\(value) can't be smaller than \(least), adjusting...")

@@ -20,7 +20,8 @@ extension DynamicSettings {
     /// `bootstrap.dcs` also run. Their findings are appended last, and only for settings that have no other warning.
     private static func allWarnings(_ values: JSONObject) -> [String] {
         let found =
-            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values) + slotWarnings(values)
+            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values)
+            + slotWarnings(values)
             + unitWarnings(values)
         return found
             + Validation.issues(inDynamic: values).filter { problem in

@@ -31,7 +31,8 @@ extension SettingExplanation {
                     "The cluster's value is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(problem)."
             }
             if let stored = sources.stored, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
-                dynamicConfigurationRejection = "The store's new settings are refused, and the former ones stay in force: \(why)."
+                dynamicConfigurationRejection =
+                    "The store's new settings are refused, and the former ones stay in force: \(why)."
             }
             correct(name, sources.dynamic)
         }
@@ -96,12 +97,17 @@ extension SettingExplanation {
     /// Creates the explanation for a configured parameter that PostgreSQL does not recognize. Returns nil unless
     /// PostgreSQL has reported the name as unknown and the local or dynamic configuration sets it.
     init?(unknown parameter: String, _ sources: SettingSources) {
-        let (own, shared) = (Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic))
+        let (own, shared) = (
+            Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic)
+        )
         guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }
         name = parameter
         let places: [(String, JSON?)] = [(Self.fileOrigin, own), (Self.dynamicOrigin, shared)]
         layers = places.compactMap { origin, value in
-            value.map { Layer(origin: origin, value: Redaction.redactText(Self.displayValue($0, parameter)), precedence: .ignored) }
+            value.map {
+                Layer(
+                    origin: origin, value: Redaction.redactText(Self.displayValue($0, parameter)), precedence: .ignored)
+            }
         }
         let meant = KnownNames.nearest(to: parameter.lowercased(), among: Schema.parameterNames)
         changeRequirement =

@@ -122,18 +122,25 @@ extension SettingExplanation {
         let isLocal = Schema.localByPath[name] != nil
         // The dynamic configuration can contain PostgreSQL settings for all members.
         let mayBeShared =
-            isShared || setting.pathComponents[0] == "postgresql" && !Schema.localOnlyPostgres.contains(setting.pathComponents[1])
+            isShared
+            || setting.pathComponents[0] == "postgresql"
+                && !Schema.localOnlyPostgres.contains(setting.pathComponents[1])
         let faults = ValueProblems(setting, sources)
         var candidates: [(String, JSON?, Bool)] = []
         let variables = setting.environmentVariables.map { "PATRONI_\($0)" }.first ?? Self.environmentOrigin
         candidates.append((variables, sources.environment.value(name), isLocal))
         candidates.append((Self.fileOrigin, sources.file.value(name), isLocal && faults.fileRejection == nil))
-        if faults.fileRejection != nil { candidates.append((Self.previousFileOrigin, sources.appliedLocal?.value(name), isLocal)) }
+        if faults.fileRejection != nil {
+            candidates.append((Self.previousFileOrigin, sources.appliedLocal?.value(name), isLocal))
+        }
         if mayBeShared {
-            if faults.dynamicConfigurationRejection != nil { candidates.append((Self.rejectedDynamicOrigin, sources.stored?.value(name), false)) }
+            if faults.dynamicConfigurationRejection != nil {
+                candidates.append((Self.rejectedDynamicOrigin, sources.stored?.value(name), false))
+            }
             candidates.append((Self.agentOrigin, faults.correctedValue, true))
         }
-        candidates.append((Self.dynamicOrigin, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejection == nil))
+        candidates.append(
+            (Self.dynamicOrigin, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejection == nil))
         candidates.append((Self.defaultOrigin, setting.defaultValue, true))
         self.name = name
         layers = Self.ranked(
@@ -141,7 +148,11 @@ extension SettingExplanation {
         value = layers.first { $0.precedence == .counts }?.value
         changeRequirement = Self.changeDescription(for: setting.effect, isShared: isShared && !isLocal)
         notes = (isLocal ? [faults.fileRejection] : []).compactMap(\.self)
-        if mayBeShared { notes += [faults.dynamicConfigurationRejection, faults.dynamicValueRejection].compactMap(\.self) + faults.corrections }
+        if mayBeShared {
+            notes +=
+                [faults.dynamicConfigurationRejection, faults.dynamicValueRejection].compactMap(\.self)
+                + faults.corrections
+        }
     }
 
     /// Ranks the sources. The first one that is allowed to set the value wins.
@@ -150,7 +161,8 @@ extension SettingExplanation {
         return candidates.compactMap { origin, value, canApply in
             guard let value else { return nil }
             defer { isDecided = isDecided || canApply }
-            return Layer(origin: origin, value: value, precedence: !canApply ? .ignored : isDecided ? .shadowed : .counts)
+            return Layer(
+                origin: origin, value: value, precedence: !canApply ? .ignored : isDecided ? .shadowed : .counts)
         }
     }
 
@@ -179,7 +191,9 @@ extension SettingExplanation {
 extension SettingExplanation {
     private init?(parameter: String, _ sources: SettingSources) {
         let running = sources.running
-        let (own, shared) = (Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic))
+        let (own, shared) = (
+            Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic)
+        )
         if own == nil, shared == nil, running == nil { return nil }
         if running?.isKnown == false { return nil }
         let isControlled = ControlledParameter.isControlled(parameter)

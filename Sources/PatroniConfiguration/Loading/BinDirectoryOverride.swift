@@ -24,9 +24,11 @@ package struct BinDirectoryOverride: Sendable, Hashable {
     /// Returns nil if there is no readable override file. This call blocks.
     package static func read(_ dataDirectory: FilePath) -> BinDirectoryOverride? {
         guard let bytes = try? FileReading.bytes(path(dataDirectory), limit: 1 << 16),
-            let note = try? YAML.parse(bytes, source: path(dataDirectory).string), let directory = note["bin_dir"]?.string
+            let note = try? YAML.parse(bytes, source: path(dataDirectory).string),
+            let directory = note["bin_dir"]?.string
         else { return nil }
-        return BinDirectoryOverride(configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
+        return BinDirectoryOverride(
+            configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
     }
 
     /// Writes the override file, so that the binaries in `directory` are used instead of those in `current`. This call
@@ -38,7 +40,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         let last = read(dataDirectory)
         let configured = last?.directory == current ? last?.configuredDirectory ?? current : current
         try AtomicFile.write(
-            path(dataDirectory), BinDirectoryOverride(configuredDirectory: configured, directory: directory).text, mode: 0o644)
+            path(dataDirectory), BinDirectoryOverride(configuredDirectory: configured, directory: directory).text,
+            mode: 0o644)
     }
 
     var text: String {
@@ -59,7 +62,8 @@ extension LocalConfiguration {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
             let note = BinDirectoryOverride.read(data),
-            normalized(note.configuredDirectory.string) == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
+            normalized(note.configuredDirectory.string)
+                == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
         else { return }
         values.set(.string(note.directory.string), at: ["postgresql", "bin_dir"])
         if !warns { return }

@@ -94,7 +94,9 @@ package enum ProcessEnvironment {
 
     /// Returns the environment for child processes such as an editor or a pager. It omits the agent's own variables,
     /// which might contain passwords.
-    package static func readForChildProcesses() -> [String: String] { read().filter { !EnvironmentReader.isAgentVariable($0.key) } }
+    package static func readForChildProcesses() -> [String: String] {
+        read().filter { !EnvironmentReader.isAgentVariable($0.key) }
+    }
 
     /// Returns all variables and removes the agent's own from the environment, so that callbacks and other scripts
     /// cannot see passwords (CFG-032). It must run before any other thread starts, because the environment is not

@@ -8,7 +8,8 @@ package enum ConfigurationWarnings {
     /// Returns the warnings about `tree`, which is the local configuration including environment variables.
     package static func inFile(_ tree: JSONObject) -> [String] {
         let tree = LegacyForms.rewritten(tree)
-        return [nameWarning(in: tree)].compactMap(\.self) + secretWarnings(in: tree) + PasteArtifacts.warnings(in: .object(tree))
+        return [nameWarning(in: tree)].compactMap(\.self) + secretWarnings(in: tree)
+            + PasteArtifacts.warnings(in: .object(tree))
     }
 
     /// Warns if the member name contains a slash. The name in a member's DCS key ends at the first slash, so other

@@ -27,7 +27,9 @@ extension DCSSettings {
         try Self.rejectAmbiguousDCS(tree, kind)
         let problems = Schema.problems(
             in: tree,
-            settings: (Schema.dcsSettings + Schema.kubernetes).filter { $0.path.hasPrefix(kind + ".") || $0.path == kind })
+            settings: (Schema.dcsSettings + Schema.kubernetes).filter {
+                $0.path.hasPrefix(kind + ".") || $0.path == kind
+            })
         if !problems.isEmpty { throw ConfigurationError(problems) }
         guard tree[kind]?.object != nil else {
             throw ConfigurationError("\(kind): expected names with values")
@@ -54,7 +56,9 @@ extension DCSSettings {
         let sections = Schema.supportedDCSTypes.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
             var alone = tree
-            for other in Schema.supportedDCSTypes + Schema.unsupportedDCSTypes where other != section { alone[other] = nil }
+            for other in Schema.supportedDCSTypes + Schema.unsupportedDCSTypes where other != section {
+                alone[other] = nil
+            }
             return try? DCSSettings(tree: alone)
         }
     }

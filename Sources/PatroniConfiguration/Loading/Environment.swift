@@ -45,7 +45,9 @@ struct EnvironmentReader {
     private mutating func warnAboutMisspelledNames() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) && !Self.isAgentVariable(name) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            if let meant = KnownNames.nearest(to: variable, among: Self.schemaVariables, maximumDistance: variable.count < 8 ? 1 : 2) {
+            if let meant = KnownNames.nearest(
+                to: variable, among: Self.schemaVariables, maximumDistance: variable.count < 8 ? 1 : 2)
+            {
                 warnings.append("\(name): there is no such variable, it is ignored; is \(Self.prefix)\(meant) meant?")
             } else if let path = Self.settingsWithoutVariable[variable] {
                 warnings.append("\(name): there is no such variable, it is ignored; write \(path)")
@@ -76,7 +78,8 @@ struct EnvironmentReader {
     /// run --env-file` or a script reads the lines of a file literally. As in Patroni, the values are not corrected.
     private mutating func warnAboutStrayCharacters() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
-            guard Self.plainTextVariables.contains(String(name.dropFirst(Self.prefix.count))), let text = variables[name],
+            guard Self.plainTextVariables.contains(String(name.dropFirst(Self.prefix.count))),
+                let text = variables[name],
                 let last = text.last
             else { continue }
             let isSecret = name.hasSuffix("PASSWORD") || name.hasSuffix("TOKEN")
@@ -106,7 +109,8 @@ struct EnvironmentReader {
 
     private mutating func readSchema() {
         for setting in Schema.local where !Self.credentialPaths.contains(setting.path) {
-            guard let name = setting.environmentVariables.first(where: { variable($0) != nil }), let text = variable(name)
+            guard let name = setting.environmentVariables.first(where: { variable($0) != nil }),
+                let text = variable(name)
             else { continue }
             let complaints = warnings.count
             if let value = convert(text, for: setting, variable: name) {

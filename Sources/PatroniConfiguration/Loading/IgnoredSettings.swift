@@ -23,13 +23,15 @@ package enum IgnoredSettings {
             return unknownSettingWarning(unknownName, or: KnownNames.nearest(to: unknownName.path, among: top))
         }
         let unknown = unknownNames + parameterWarnings(in: tree)
-        return multipleDCSWarnings(in: tree) + unknown + unsupportedWarnings(Schema.unsupportedPaths, in: tree) + incompleteCitusWarnings(in: tree)
+        return multipleDCSWarnings(in: tree) + unknown + unsupportedWarnings(Schema.unsupportedPaths, in: tree)
+            + incompleteCitusWarnings(in: tree)
             + (WatchdogSettings(SettingsReader(tree)).warning.map { [$0] } ?? [])
     }
 
     /// Returns warnings about the dynamic configuration.
     package static func inDynamicConfiguration(_ values: JSONObject) -> [String] {
-        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: methods(in: values)).map { unknownName in
+        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: methods(in: values)).map {
+            unknownName in
             if Schema.localOnlyPostgres.contains(where: { unknownName.path == "postgresql.\($0)" }) {
                 return
                     "\(unknownName.path): it only counts in a member's own file and is ignored in what the cluster shares"

@@ -48,7 +48,9 @@ package struct LayeredConfiguration: Sendable {
         localTree = loaded.values
         loadingWarnings = loaded.warnings
         let first =
-            if let alone { alone } else { try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: pathContext) }
+            if let alone { alone } else {
+                try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: pathContext)
+            }
         let copy = findCopy(first.agent.postgres.dataDirectory)
         savedCopyText = copy?.text()
         dynamic = copy ?? first.agent.bootstrap?.dcs ?? [:]
@@ -118,7 +120,9 @@ package struct LayeredConfiguration: Sendable {
         return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
     }
 
-    package mutating func recordSavedCopy(_ copy: DynamicConfigurationCopy) { (savedCopyText, copyFailedAt) = (copy.text, nil) }
+    package mutating func recordSavedCopy(_ copy: DynamicConfigurationCopy) {
+        (savedCopyText, copyFailedAt) = (copy.text, nil)
+    }
     /// Records that writing patroni.dynamic.json failed. The file's contents are then treated as unknown, because a
     /// write that timed out might still complete.
     package mutating func recordCopyFailure(at now: Moment) { (savedCopyText, copyFailedAt) = (nil, now) }

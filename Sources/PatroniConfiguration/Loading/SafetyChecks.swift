@@ -9,7 +9,10 @@ enum SafetyChecks {
     /// Returns one line for each problem, with its remedy.
     static func problems(in tree: JSONObject) -> [String] {
         incompleteCredentials(in: tree) + misspelledAccessControls(in: tree)
-            + [clientVerificationWithoutTLS(in: tree), bootstrapMethodWithoutCommand(in: tree), unusableWatchdog(in: tree)].compactMap(\.self)
+            + [
+                clientVerificationWithoutTLS(in: tree), bootstrapMethodWithoutCommand(in: tree),
+                unusableWatchdog(in: tree),
+            ].compactMap(\.self)
     }
 
     /// Reports `authentication` sections whose username or password is missing, misspelled or null, for example because

@@ -8,7 +8,8 @@ extension Schema {
     static let agent: [Setting] = [
         Setting("scope", .text, required: true, .agentRestart, env: "SCOPE", help: "The cluster's name."),
         Setting(
-            "name", .text, required: true, .agentRestart, env: "NAME", help: "This member's name, unique in the cluster."),
+            "name", .text, required: true, .agentRestart, env: "NAME",
+            help: "This member's name, unique in the cluster."),
         Setting(
             "namespace", .text, default: "service", .agentRestart, env: "NAMESPACE",
             help: "The first part of the path in the store."),

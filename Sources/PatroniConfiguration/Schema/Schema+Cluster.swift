@@ -8,8 +8,10 @@ extension Schema {
             Setting(
                 "embedded.path", .text, .agentRestart, env: "EMBEDDED_PATH",
                 help: "The store's file, shared by the members on this machine."),
-            Setting("consul.host", .address(defaultPort: 8500), .agentRestart, env: "CONSUL_HOST", help: "Consul's agent."),
-            Setting("consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT", help: "Its port."),
+            Setting(
+                "consul.host", .address(defaultPort: 8500), .agentRestart, env: "CONSUL_HOST", help: "Consul's agent."),
+            Setting(
+                "consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT", help: "Its port."),
             Setting("consul.url", .text, .agentRestart, env: "CONSUL_URL", help: "Consul's agent as a URL."),
             Setting(
                 "consul.scheme", .choice(["http", "https"]), default: "http", .agentRestart, env: "CONSUL_SCHEME",
@@ -92,7 +94,8 @@ extension Schema {
             Setting("\(section).hosts", .list, .agentRestart, env: "\(variables)_HOSTS", help: "Several etcd servers."),
             Setting("\(section).url", .text, .agentRestart, env: "\(variables)_URL", help: "One etcd server as a URL."),
             Setting(
-                "\(section).proxy", .text, .agentRestart, env: "\(variables)_PROXY", help: "A proxy before etcd, as a URL."),
+                "\(section).proxy", .text, .agentRestart, env: "\(variables)_PROXY",
+                help: "A proxy before etcd, as a URL."),
             Setting(
                 "\(section).use_proxies", .flag, default: false, .agentRestart, env: "\(variables)_USE_PROXIES",
                 help: "Keep to the servers given; don't ask etcd for its members."),

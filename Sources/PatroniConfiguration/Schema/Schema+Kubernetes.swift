@@ -7,7 +7,8 @@ extension Schema {
         _ name: String, _ kind: Setting.Kind = .text, default fallback: JSON? = nil, help: String
     ) -> Setting {
         Setting(
-            "kubernetes.\(name)", kind, default: fallback, .agentRestart, env: "KUBERNETES_\(name.uppercased())", help: help)
+            "kubernetes.\(name)", kind, default: fallback, .agentRestart, env: "KUBERNETES_\(name.uppercased())",
+            help: help)
     }
 
     static let kubernetes: [Setting] = [

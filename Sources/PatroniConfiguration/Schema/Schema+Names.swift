@@ -22,5 +22,7 @@ extension Schema {
     /// local only (CFG-017, CFG-232).
     static let dynamicNames = KnownNames(
         (dynamic + postgres.filter { !localOnlyPostgres.contains($0.pathComponents[1]) }).map(\.path) + unsupportedPaths
-            + Array(legacyDynamicNames.values) + ["permanent_replication_slots", "permanent_slots", UnconfirmedChange.key])
+            + Array(legacyDynamicNames.values) + [
+                "permanent_replication_slots", "permanent_slots", UnconfirmedChange.key,
+            ])
 }

@@ -38,7 +38,8 @@ package enum Schema {
             case .notAMapping(let section, let value):
                 if brokenSections.insert(section).inserted {
                     problems.append(
-                        "\(prefix)\(section): \(value.displayText(at: section)) is not allowed, expected names with values")
+                        "\(prefix)\(section): \(value.displayText(at: section)) is not allowed, expected names with values"
+                    )
                 }
             }
         }

@@ -71,7 +71,8 @@ package struct Setting: Sendable {
     package let help: String
 
     init(
-        _ path: String, _ kind: Kind, required: Bool = false, default defaultValue: JSON? = nil, in location: Location = .local,
+        _ path: String, _ kind: Kind, required: Bool = false, default defaultValue: JSON? = nil,
+        in location: Location = .local,
         _ effect: ChangeEffect = .reload, env environmentVariables: String..., help: String
     ) {
         self.path = path
@@ -112,7 +113,8 @@ extension Setting {
         case .flag: return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
         case .integer(let range, let unit):
             guard let number = SettingNumber.integer(value, unit: unit), range.contains(number) else {
-                return "expected a whole number\(Self.rangeDescription(for: range))" + (unit.map { " (counted in \($0))" } ?? "")
+                return "expected a whole number\(Self.rangeDescription(for: range))"
+                    + (unit.map { " (counted in \($0))" } ?? "")
             }
             return nil
         case .choice(let words):
@@ -155,7 +157,8 @@ extension Setting {
 
     private static func validationError(forAddresses value: JSON) -> String? {
         let expectation = "expected address[,address…]:port, the port a number from 1 to 65535"
-        guard let text = value.string, let split = Address.split(text, defaultPort: 5432), !Address.containsInvalidHost(split.host)
+        guard let text = value.string, let split = Address.split(text, defaultPort: 5432),
+            !Address.containsInvalidHost(split.host)
         else { return expectation }
         return nil
     }

@@ -98,7 +98,9 @@ struct SpecialChecks {
             checks["postgresql.bin_name.\(program)"] = .hostCheck { .hasBinary($0, in: directory) }
         }
         let postgres = tree.value("postgresql.bin_name.postgres")?.string ?? "postgres"
-        checks["postgresql.data_dir"] = .hostCheck { .compatibleDataDirectory($0, binaries: directory, postgres: postgres) }
+        checks["postgresql.data_dir"] = .hostCheck {
+            .compatibleDataDirectory($0, binaries: directory, postgres: postgres)
+        }
     }
 
     private static func validationError(forLogFormat value: JSON) -> String? {

@@ -93,7 +93,9 @@ private struct ClusterRoleChange {
     }
 
     /// Reports progress every second until the change is complete.
-    private func waitForCompletion(_ oldLeader: MemberName, _ session: ControlSession) async throws(ControlError) -> ClusterView {
+    private func waitForCompletion(_ oldLeader: MemberName, _ session: ControlSession) async throws(ControlError)
+        -> ClusterView
+    {
         while true {
             let view = try await session.cluster(scope, nil)
             let leader = view.cluster.isUnlocked ? nil : view.cluster.leaderMember

@@ -91,6 +91,8 @@ extension SettingExplanation {
                 }
             return "  \(layer.value.printable.padded(min(40, width)))  \(layer.origin.printable) (\(words))"
         }
-        return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map { $0 + "\n" }.joined()
+        return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map {
+            $0 + "\n"
+        }.joined()
     }
 }

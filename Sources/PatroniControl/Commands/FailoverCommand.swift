@@ -101,8 +101,11 @@ private struct LeaderChange {
         return named
     }
 
-    private func resolveCandidate(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String? {
-        let names = view.cluster.members.filter { $0.name != view.leaderName && $0.isEligibleForPromotion }.map(\.name.text).sorted()
+    private func resolveCandidate(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> String?
+    {
+        let names = view.cluster.members.filter { $0.name != view.leaderName && $0.isEligibleForPromotion }.map(
+            \.name.text
+        ).sorted()
         if names.isEmpty { throw .failed("No candidates found to \(kind.rawValue) to") }
         var named = candidate
         if named == nil, !isForced {
@@ -130,7 +133,9 @@ private struct LeaderChange {
         try await session.terminal.requireConfirmation(question, else: "Aborting failover")
     }
 
-    private func resolveSchedule(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> ScheduledTime? {
+    private func resolveSchedule(_ view: ClusterView, _ session: ControlSession) async throws(ControlError)
+        -> ScheduledTime?
+    {
         guard kind == .switchover else { return nil }
         var answer = scheduled
         if answer == nil, !isForced {
@@ -152,7 +157,8 @@ private struct LeaderChange {
             schedule.map { "schedule switchover of cluster \(scope) at \($0.iso)" }
             ?? "\(kind.rawValue) cluster \(scope)"
         let refusal = schedule == nil ? "Aborting \(kind.rawValue)" : "Aborting scheduled \(kind.rawValue)"
-        try await session.terminal.requireConfirmation("Are you sure you want to \(question)\(demotion)?", else: refusal)
+        try await session.terminal.requireConfirmation(
+            "Are you sure you want to \(question)\(demotion)?", else: refusal)
     }
 
     /// Sends the request to the leader's REST API, or to the candidate's if there is no leader. If that fails, it

@@ -13,7 +13,8 @@ enum FormerPrimaryCheck {
     static func problem(in view: ClusterView, _ session: ControlSession) async -> String? {
         if view.settings.isStandbyCluster { return nil }
         let reports = await view.cluster.members.queryAll { member in
-            await session.fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
+            await session.fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(
+                MemberReport.init(statusPage:))
         }
         return problem(in: view.cluster, reports: reports.compactMapValues(\.self))
     }

@@ -61,7 +61,8 @@ struct MigrateLabelsCommand: ControlCommand {
         let selectorChanges = migration.selectorChanges(step.step, try await api.services())
         if selectorChanges.isEmpty { session.terminal.echo("No Service is to be changed") }
         for selectorChange in selectorChanges {
-            let change = "Service \(selectorChange.service): selects by \(selectorChange.name)=\(selectorChange.value) instead of \(selectorChange.removedLabel)"
+            let change =
+                "Service \(selectorChange.service): selects by \(selectorChange.name)=\(selectorChange.value) instead of \(selectorChange.removedLabel)"
             if dryRun {
                 session.terminal.echo("Would change \(change)")
             } else {

@@ -11,7 +11,9 @@ import PatroniSupport
 extension ControlSession {
     /// Prints one line about a response, and returns whether the request succeeded.
     @discardableResult
-    func report(_ answer: HTTPClientResponse, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false) -> Bool {
+    func report(_ answer: HTTPClientResponse, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false)
+        -> Bool
+    {
         if answer.status >= 400 {
             terminal.echo("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
             return false
@@ -118,7 +120,8 @@ struct FlushCommand: ControlCommand {
         }
         session.logger.warning("Failing over to DCS")
         session.terminal.echo(
-            "\(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)")
+            "\(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)"
+        )
         let outcome = await (try session.dcs(view.scope, view.groupSelection.group)).writeFailover(
             nil, ifVersion: request.version, by: session.deadline())
         try session.requireWritten(outcome)

@@ -94,7 +94,8 @@ private struct MaintenanceModeChange {
 
     /// Sends the request, and retries on status 409, which means that another client changed the configuration
     /// concurrently.
-    private func sendPatch(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPClientResponse {
+    private func sendPatch(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPClientResponse
+    {
         let end = session.deadline()
         while true {
             let answer = try await session.send(.patch, "config", to: member, body: ["pause": isPause ? true : nil])

@@ -36,7 +36,9 @@ struct ReinitCommand: ControlCommand {
             // Remember the member's last failure, so that an old failure is not mistaken for a failure of this
             // reinitialization.
             let previousFailure = await wait ? session.lastFailure(member) : nil
-            if try await start(member, session), wait { waiting.append(ReinitProgress(member: member, previousFailure: previousFailure)) }
+            if try await start(member, session), wait {
+                waiting.append(ReinitProgress(member: member, previousFailure: previousFailure))
+            }
         }
         try await waitUntilDone(waiting, session)
     }

@@ -118,7 +118,9 @@ struct WhyReport: Sendable {
         }
         if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
         for answer in responses {
-            if let trouble = answer.responseBody?["trouble"]?.string { parts.append("\(answer.member) says: \(trouble)\n") }
+            if let trouble = answer.responseBody?["trouble"]?.string {
+                parts.append("\(answer.member) says: \(trouble)\n")
+            }
         }
         if isAboutOneMember {
             for answer in responses where answer.responseBody != nil {
@@ -194,5 +196,7 @@ struct WhyReport: Sendable {
 }
 
 extension WhyReport.Response {
-    func clockAhead(of now: WallTime) -> Duration? { responseBody.flatMap { MemberResponse.clockAhead(in: $0, of: now) } }
+    func clockAhead(of now: WallTime) -> Duration? {
+        responseBody.flatMap { MemberResponse.clockAhead(in: $0, of: now) }
+    }
 }

@@ -101,7 +101,9 @@ struct EditConfigCommand: ControlCommand {
             let text = problems.joined(separator: "\n")
             if !usesEditor || force.isForced { throw .failed(text) }
             session.terminal.printError(text)
-            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.abortSavingDraft(edited.text, scope) }
+            if (try? await session.terminal.confirm("Edit again?")) != true {
+                throw Self.abortSavingDraft(edited.text, scope)
+            }
             edited = try await self.editUntilParsed(edited.text, scope, session)
         }
         return edited
@@ -190,13 +192,15 @@ struct EditConfigCommand: ControlCommand {
     private func runEditor(_ before: String, _ scope: String) async throws(ControlError) -> String {
         let environment = ProcessEnvironment.readForChildProcesses()
         let named = environment["EDITOR"].flatMap { $0.isEmpty ? nil : $0 }
-        let found = named ?? ["editor", "vi"].lazy.compactMap { InteractiveProgram.find($0, environment)?.string }.first
+        let found =
+            named ?? ["editor", "vi"].lazy.compactMap { InteractiveProgram.find($0, environment)?.string }.first
         guard let editor = found else {
             throw .failed("EDITOR environment variable is not set. editor or vi are not available")
         }
         // `EDITOR` can be a path with spaces or a command with options (`code --wait`).
         let words =
-            InteractiveProgram.find(editor, environment) == nil ? editor.split(separator: " ").map(String.init) : [editor]
+            InteractiveProgram.find(editor, environment) == nil
+            ? editor.split(separator: " ").map(String.init) : [editor]
         guard let program = words.first.flatMap({ InteractiveProgram.find($0, environment) }) else {
             throw .failed(
                 "There is no program \(editor): set the EDITOR environment variable to an editor's name or path")

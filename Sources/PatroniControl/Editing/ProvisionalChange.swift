@@ -65,30 +65,37 @@ struct ProvisionalChange: Sendable {
     }
 
     /// Returns the configuration to write: the new values plus the information needed to roll them back.
-    func addingRollbackRecord(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError) -> JSONObject {
+    func addingRollbackRecord(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError)
+        -> JSONObject
+    {
         if let waiting = UnconfirmedChange(in: old) {
             throw .failed(
                 "Nothing was changed: \(waiting.summary). Keep it (--confirmed) or undo it (--undo) before the next one"
             )
         }
-        return UnconfirmedChange(from: old, to: values, deadline: now + rollbackMember.clockAhead + timeout).added(to: values)
+        return UnconfirmedChange(from: old, to: values, deadline: now + rollbackMember.clockAhead + timeout).added(
+            to: values)
     }
 
     func rollbackNotice(_ written: JSONObject, _ cluster: String?) -> String {
         guard let change = UnconfirmedChange(in: written) else { return "" }
         let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
         let delay =
-            isLeader ? .zero : UnconfirmedChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
+            isLeader
+            ? .zero : UnconfirmedChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
         let time = LocalTime.timestamp(change.deadline + delay - rollbackMember.clockAhead)
         let who =
-            isLeader ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
+            isLeader
+            ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
         return "It is undone at \(time)\(who), unless you keep it: \(command)"
     }
 }
 
 extension UnconfirmedChange {
     /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
-    var summary: String { "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(deadline))" }
+    var summary: String {
+        "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(deadline))"
+    }
 }
 
 extension ControlSession {

@@ -21,8 +21,13 @@ struct LossExport {
     /// the range were received.
     private var exportedWAL: [(tail: DivergedWAL, isWhole: Bool)] = []
 
-    init(_ session: ControlSession, renderer: any LossRenderer, incompletenessReasons: [String], write: @escaping (String) -> Void) {
-        (self.session, self.renderer, self.incompletenessReasons, self.write) = (session, renderer, incompletenessReasons, write)
+    init(
+        _ session: ControlSession, renderer: any LossRenderer, incompletenessReasons: [String],
+        write: @escaping (String) -> Void
+    ) {
+        (self.session, self.renderer, self.incompletenessReasons, self.write) = (
+            session, renderer, incompletenessReasons, write
+        )
     }
 
     mutating func finish() { write(renderer.finish(gaps: incompletenessReasons)) }
@@ -34,7 +39,9 @@ struct LossExport {
         // Skip diverged WAL whose transactions have already been written, so that they are not replayed twice. Two
         // members can hold the same lost transactions, because a replica might have received WAL that the promoted
         // replica had not.
-        if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endDivergedWAL()) }
+        if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) {
+            return write(renderer.endDivergedWAL())
+        }
         var state = WALExportState(duplicateOf: exportedWAL.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
         if tail.directory == nil {
@@ -51,7 +58,10 @@ struct LossExport {
         if let failure { write(render(.gap(failure), &state)) }
         let isWhole = state.gaps.isEmpty
         if state.unreplayableTransactionCount > 0 {
-            write(render(.gap("transactions that are shown only as comments: \(state.unreplayableTransactionCount)"), &state))
+            write(
+                render(
+                    .gap("transactions that are shown only as comments: \(state.unreplayableTransactionCount)"), &state)
+            )
         }
         write(renderer.endDivergedWAL())
         incompletenessReasons += state.gaps.map { "\(tail.member), timeline \(tail.commonTimeline): \($0)" }
@@ -69,7 +79,9 @@ struct LossExport {
     private mutating func render(_ event: LossEvent, _ state: inout WALExportState) -> String {
         switch event {
         case .begin(var transaction):
-            if let other = state.duplicateOf { transaction.reasonsNotToExecute.append("it might also be shown for \(other)") }
+            if let other = state.duplicateOf {
+                transaction.reasonsNotToExecute.append("it might also be shown for \(other)")
+            }
             state.transactionCount += 1
             if !transaction.isExact { state.unreplayableTransactionCount += 1 }
             return renderer.render(.begin(transaction))

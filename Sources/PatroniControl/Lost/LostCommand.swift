@@ -64,12 +64,17 @@ struct LostShowCommand: ControlCommand {
             for complaint in report.errors { session.terminal.printError(complaint.escapedForDisplay) }
             throw .failed("no member could be asked")
         }
-        if let timeline, report.divergedWAL.isEmpty, !report.history.contains(where: { $0.timeline.rawValue == timeline }) {
+        if let timeline, report.divergedWAL.isEmpty,
+            !report.history.contains(where: { $0.timeline.rawValue == timeline })
+        {
             throw .failed("timeline \(timeline) has not ended; \"patronictl lost\" shows the timelines with losses")
         }
         let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
         var json = ""
-        var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), incompletenessReasons: report.incompletenessReasons) { text in
+        var export = LossExport(
+            session, renderer: isScript ? ReplayScript() : LossJSON(),
+            incompletenessReasons: report.incompletenessReasons
+        ) { text in
             if isYAML { json += text } else { session.terminal.write(text) }
         }
         // Sort diverged WAL ranges that begin at the same LSN longest first, because the longest range contains the
@@ -106,7 +111,8 @@ extension ControlSession {
     ) async -> (LostReport, [LossSource]) {
         let days = view.cluster.configuration?.values["postgresql"]?["lost_wal"]?["days"]?.int ?? 30
         var report = LostReport(
-            history: view.cluster.history?.rows ?? [], recordsExpectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
+            history: view.cluster.history?.rows ?? [],
+            recordsExpectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
             member: member, timeline: timeline)
         report.checkForOngoingFailover(leader: view.cluster.leaderMember)
         var sources: [LossSource] = []
@@ -126,7 +132,8 @@ extension ControlSession {
                     continue
                 }
                 report.add(.divergedWAL(tails))
-                sources.append(LossSource(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
+                sources.append(
+                    LossSource(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
             } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
         }
         return (report, sources)

@@ -27,7 +27,9 @@ struct LostReport {
         switch answer {
         case .divergedWAL(let found):
             responseCount += 1
-            divergedWAL = (divergedWAL + found.filter { timeline == nil || $0.commonTimeline == timeline }).sorted { $0.discardedAt < $1.discardedAt }
+            divergedWAL = (divergedWAL + found.filter { timeline == nil || $0.commonTimeline == timeline }).sorted {
+                $0.discardedAt < $1.discardedAt
+            }
         case .error(let text): errors.append(text)
         }
     }

@@ -45,7 +45,8 @@ final class ControlSession: Sendable {
 
     /// Returns the DCS client for a cluster or group. In a Citus cluster, the default group is the coordinator.
     func dcs(_ scope: String, _ group: Int?) throws(ControlError) -> any DCSClient {
-        let place = ClusterAddress(scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
+        let place = ClusterAddress(
+            scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
         if let dcs = dcsClients.withLock({ $0[place] }) { return dcs }
         do throws(DCSError) {
             let dcs = try DCSFactory.make(

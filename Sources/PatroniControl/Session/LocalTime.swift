@@ -29,7 +29,9 @@ enum LocalTime {
         guard let text, !text.isEmpty, text != "now" else { return nil }
         let today = now.parts(offset: LocalTimeZone.offset(at: now))
         if let found = ParsedDateTime(text, today: today) {
-            if found.hasZone { return ScheduledTime(WallTime(found.parts), utcOffsetSeconds: found.parts.utcOffsetSeconds) }
+            if found.hasZone {
+                return ScheduledTime(WallTime(found.parts), utcOffsetSeconds: found.parts.utcOffsetSeconds)
+            }
             return resolveLocal(found.parts).schedule
         }
         // `date` prints a zone abbreviation, which is accepted only if it is the local one for that time of year.
@@ -56,6 +58,8 @@ enum LocalTime {
         fields.tm_isdst = -1
         let seconds = mktime(&fields)
         let time = WallTime(microseconds: Int64(seconds) * 1_000_000 + Int64(parts.microsecond))
-        return (ScheduledTime(time, utcOffsetSeconds: fields.tm_gmtoff), fields.tm_zone.map { String(cString: $0) } ?? "")
+        return (
+            ScheduledTime(time, utcOffsetSeconds: fields.tm_gmtoff), fields.tm_zone.map { String(cString: $0) } ?? ""
+        )
     }
 }

@@ -169,7 +169,8 @@ struct MemberTable {
         {
             let isLeaderless = upgrade.isCommitted && upgrade.problem == nil && cluster.leader == nil
             lines.append(
-                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)")
+                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)"
+            )
         }
         if let plan = page.scheduledSwitchover {
             lines.append(" Switchover scheduled at: \(plan.at.iso)")

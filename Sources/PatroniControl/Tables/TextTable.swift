@@ -17,7 +17,8 @@ struct TextTable {
             $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).printable } }
         }
         let widths = columns.indices.map { column in
-            rowLines.map { row in row[column].map(\.displayWidth).max() ?? 0 }.reduce(columns[column].name.displayWidth, max)
+            rowLines.map { row in row[column].map(\.displayWidth).max() ?? 0 }.reduce(
+                columns[column].name.displayWidth, max)
         }
         let rule = "+" + widths.map { String(repeating: "-", count: $0 + 2) }.joined(separator: "+") + "+"
         let hasRules = rowLines.contains { $0.contains { $0.count > 1 } }

@@ -48,7 +48,9 @@ struct ClusterPoller {
         let fetchesWhy = needsWhyFetch
         if fetchesWhy { lastWhyFetch = (session.time.now, facts.cluster.leaderName, facts.cluster.timeline) }
         let (session, known, leader) = (session, facts.responses, facts.cluster.leaderName)
-        let all = await members.queryAll { await Self.query($0, fetchesWhy, $0.name == leader, known[$0.name], session) }
+        let all = await members.queryAll {
+            await Self.query($0, fetchesWhy, $0.name == leader, known[$0.name], session)
+        }
         facts.responses = all.mapValues(\.answer)
         whyResponses.merge(all.compactMapValues(\.account)) { $1 }
         facts.at = session.now
@@ -92,7 +94,8 @@ struct ClusterPoller {
     private static func query(
         _ member: Member, _ fetchesWhy: Bool, _ isLeader: Bool, _ known: MemberResponse?, _ session: ControlSession
     ) async -> (answer: MemberResponse, account: WhyReport.Response?) {
-        var answer = MemberResponse(status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)
+        var answer = MemberResponse(
+            status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)
         do throws(HTTPFailure) {
             let page = try await session.send(.get, "patroni", to: member, within: .seconds(3))
             guard let json = page.json, json.object != nil else {

@@ -76,7 +76,9 @@ struct TopScreen {
         return lines
     }
 
-    private var leaseSecondsLeft: Int64? { assessment.facts.lease.map { max(0, ($0.expiresAt - now).secondsRoundedUp) } }
+    private var leaseSecondsLeft: Int64? {
+        assessment.facts.lease.map { max(0, ($0.expiresAt - now).secondsRoundedUp) }
+    }
 
     // MARK: Members
 
@@ -124,7 +126,9 @@ struct TopScreen {
         if assessment.facts.responses[leader.name]?.isFailsafeActive == true {
             return StyledLine("   goes on without the store, as all members agree", .warning)
         }
-        guard let lease = assessment.facts.lease, let left = leaseSecondsLeft, lease.holder == leader.name else { return nil }
+        guard let lease = assessment.facts.lease, let left = leaseSecondsLeft, lease.holder == leader.name else {
+            return nil
+        }
         let (whole, length) = (max(1, lease.ttl.wholeSeconds), max(4, min(30, width - 34)))
         let full = min(length, Int(left) * length / Int(whole))
         let bar = String(repeating: "#", count: full) + String(repeating: "-", count: length - full)
@@ -136,7 +140,8 @@ struct TopScreen {
     /// to expire.
     private var notes: [StyledLine] {
         var notes: [String] = []
-        if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {
+        if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover
+        {
             notes.append(
                 "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.timestamp(plan.at.time)).")
         }

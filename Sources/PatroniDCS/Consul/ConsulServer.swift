@@ -216,7 +216,9 @@ final class ConsulServer: KeyServer {
             operations.append(.unlock(fullPath(key), value, session, at: time.now))
         }
         if operations.isEmpty { return [] }
-        guard case .done(let keys) = ConsulTransactionResult(try await transaction(operations, isUrgent, deadline).value) else {
+        guard
+            case .done(let keys) = ConsulTransactionResult(try await transaction(operations, isUrgent, deadline).value)
+        else {
             throw DCSError(.unavailable, "consul: \(write.key) still hangs on a session that has ended")
         }
         return keys

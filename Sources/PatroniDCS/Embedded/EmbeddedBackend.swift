@@ -34,7 +34,9 @@ actor EmbeddedBackend: KeyBackend {
     var nextExpiry: Moment?
     var watcher: Task<Void, Never>?
 
-    init(path: FilePath, cluster: ClusterPath, owner: String, isControlClient: Bool, time: any TimeSource, logger: Logger) {
+    init(
+        path: FilePath, cluster: ClusterPath, owner: String, isControlClient: Bool, time: any TimeSource, logger: Logger
+    ) {
         self.path = path
         self.cluster = cluster
         // The owner is unique per process, so that a session is never mistaken for that of another process.
@@ -188,7 +190,9 @@ actor EmbeddedBackend: KeyBackend {
         }
     }
 
-    private nonisolated func performWrite(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async -> WriteOutcome {
+    private nonisolated func performWrite(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async
+        -> WriteOutcome
+    {
         do throws(DCSError) { return try await runTransaction(deadline, work) } catch { return .unknown(error) }
     }
 

@@ -67,7 +67,8 @@ actor Etcd2Gateway: EtcdClient {
     }
 
     /// Sends a request once, to the etcd server that is `offset` positions after the current one in the server list.
-    func sendOnce(_ call: Etcd2Request, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Response {
+    func sendOnce(_ call: Etcd2Request, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Response
+    {
         try await sendOnce(call, at: hosts.host(atOffset: offset), by: deadline)
     }
 
@@ -81,7 +82,8 @@ actor Etcd2Gateway: EtcdClient {
         let json = response.json ?? .null
         let index = response.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
         let result = Etcd2Response(json: json, index: index)
-        let message = "etcd \(host): status \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
+        let message =
+            "etcd \(host): status \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
         switch (response.status, result.errorCode) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
         case (401, _), (_, 110?):

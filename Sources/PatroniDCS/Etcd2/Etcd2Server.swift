@@ -84,7 +84,9 @@ final class Etcd2Server: KeyServer {
                 Etcd2Request(method: .put, path: requestPath(key), fields: fields), isUrgent: isUrgent, by: deadline)
             let isAlive = state.withLock { session in
                 // Ignore a failed refresh if a concurrent call in this process has released or rewritten the key.
-                guard session.id == id, session.keys[key] == value, response.errorCode != nil else { return session.id == id }
+                guard session.id == id, session.keys[key] == value, response.errorCode != nil else {
+                    return session.id == id
+                }
                 session.id = nil
                 return false
             }
@@ -125,12 +127,15 @@ final class Etcd2Server: KeyServer {
         let created = node["createdIndex"]?.int ?? modified
         let session = session
         guard node["ttl"] != nil else {
-            return (name, ExistingKey(StoredKey(value: value, version: KeyVersion(modified)), creationRevision: created))
+            return (
+                name, ExistingKey(StoredKey(value: value, version: KeyVersion(modified)), creationRevision: created)
+            )
         }
         let owner = session.keys[name] == value ? session.id : "another"
         return (
             name,
-            ExistingKey(StoredKey(value: value, version: KeyVersion(created), session: owner), creationRevision: created)
+            ExistingKey(
+                StoredKey(value: value, version: KeyVersion(created), session: owner), creationRevision: created)
         )
     }
 
@@ -181,7 +186,8 @@ final class Etcd2Server: KeyServer {
             // Look up the leader key's modified index. The version that this client reports is the creation index, but
             // etcd compares the index of the last renewal.
             let node = try await node(write.key, isUrgent, deadline)
-            guard let node, parseKey(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int else {
+            guard let node, parseKey(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int
+            else {
                 return none
             }
             return [("prevIndex", String(last))]
@@ -195,7 +201,8 @@ final class Etcd2Server: KeyServer {
             return Etcd2Request(method: .put, path: requestPath(key), fields: [("value", value)] + ttl + condition)
         case .delete(let key): return Etcd2Request(method: .delete, path: requestPath(key), fields: condition)
         case .deleteAll:
-            return Etcd2Request(method: .delete, path: requestPath(""), fields: [("recursive", "true"), ("dir", "true")])
+            return Etcd2Request(
+                method: .delete, path: requestPath(""), fields: [("recursive", "true"), ("dir", "true")])
         }
     }
 

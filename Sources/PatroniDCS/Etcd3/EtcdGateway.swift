@@ -77,7 +77,9 @@ actor EtcdGateway: EtcdClient {
             case .success(let json): return EtcdResponse(json: json)
             case .failure(let refusal) where refusal.isLeaseLost: return EtcdResponse(json: .null, isLeaseLost: true)
             case .failure(let refusal):
-                guard refusal.requiresNewToken, token != nil, mayRenewToken else { throw .refused(failure(refusal, host)) }
+                guard refusal.requiresNewToken, token != nil, mayRenewToken else {
+                    throw .refused(failure(refusal, host))
+                }
                 (token, mayRenewToken) = (nil, false)
                 throw .notApplied(failure(refusal, host))
             }
@@ -136,7 +138,9 @@ actor EtcdGateway: EtcdClient {
                     .unavailable,
                     "etcd3 \(host): its raft term \(header.term) is older than \(newestHeader.term), it is cut off"))
         }
-        if let newestHeader, newestHeader.clusterID != header.clusterID || newestHeader.term != header.term { term += 1 }
+        if let newestHeader, newestHeader.clusterID != header.clusterID || newestHeader.term != header.term {
+            term += 1
+        }
         (newestHeader, hasSeenOldTerm) = (header, false)
         return result
     }

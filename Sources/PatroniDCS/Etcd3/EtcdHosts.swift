@@ -74,7 +74,9 @@ struct EtcdHosts: Sendable {
     /// Returns true if the member list is due for a refresh (DCS-076), and records that the refresh has started.
     mutating func beginRefreshIfDue(at now: Moment) -> Bool {
         if usesFixedList { return false }
-        if let memberListRefreshedAt, memberListLifetime.map({ now - memberListRefreshedAt < $0 }) ?? true { return false }
+        if let memberListRefreshedAt, memberListLifetime.map({ now - memberListRefreshedAt < $0 }) ?? true {
+            return false
+        }
         memberListRefreshedAt = now
         return true
     }

@@ -59,7 +59,9 @@ struct EtcdServer: KeyServer {
 
     /// Checks whether any key changed after `revision`. The read is linearizable, so an etcd server that has lost
     /// quorum cannot serve it.
-    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck {
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError)
+        -> KeyChangeCheck
+    {
         let request = EtcdRequest.changes(path, after: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         return KeyChangeCheck(

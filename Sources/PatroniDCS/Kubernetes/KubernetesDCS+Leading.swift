@@ -44,7 +44,9 @@ extension KubernetesDCS {
         return await claimLeaderLock(.succession(of: leader.text), after: written, by: deadline)
     }
 
-    private func claimLeaderLock(_ claim: LeaderLockRequestKind, after list: WriteOutcome, by deadline: Moment) async -> LeaderLockResponse {
+    private func claimLeaderLock(_ claim: LeaderLockRequestKind, after list: WriteOutcome, by deadline: Moment) async
+        -> LeaderLockResponse
+    {
         invalidateRoute()
         switch list {
         case .conflict: return .lostTo(nil)
@@ -73,7 +75,8 @@ extension KubernetesDCS {
     /// Writes this member's record to one lock object, unless another member holds it. A renewal requires that the
     /// existing record names this member. A takeover replaces any record.
     private func claimLockObject(
-        _ lock: KubernetesObjectID, _ claim: LeaderLockRequestKind, with report: [KubernetesMetadataEntry], by deadline: Moment
+        _ lock: KubernetesObjectID, _ claim: LeaderLockRequestKind, with report: [KubernetesMetadataEntry],
+        by deadline: Moment
     ) async -> LeaderLockResponse {
         var other: String?
         let outcome = await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
@@ -140,7 +143,9 @@ extension KubernetesDCS {
         return outcome.isWritten ? other : outcome
     }
 
-    private func releaseLockObject(_ lock: KubernetesObjectID, _ position: LSN?, by deadline: Moment) async -> WriteOutcome {
+    private func releaseLockObject(_ lock: KubernetesObjectID, _ position: LSN?, by deadline: Moment) async
+        -> WriteOutcome
+    {
         var annotations = [KubernetesMetadataEntry("leader", nil)]
         if let position { annotations.append(KubernetesMetadataEntry("optime", String(position.number))) }
         return await readModifyWrite(lock, by: deadline) { found, _ in

@@ -54,11 +54,13 @@ extension KubernetesDCS {
         }
         return await patchPod(
             member.text, labels: labels,
-            annotations: ["status", PodLivenessTracker.heartbeatAnnotation].map { KubernetesMetadataEntry($0, nil) }, by: deadline)
+            annotations: ["status", PodLivenessTracker.heartbeatAnnotation].map { KubernetesMetadataEntry($0, nil) },
+            by: deadline)
     }
 
     private func patchPod(
-        _ name: String, labels: [KubernetesMetadataEntry], annotations: [KubernetesMetadataEntry], version: KeyVersion? = nil,
+        _ name: String, labels: [KubernetesMetadataEntry], annotations: [KubernetesMetadataEntry],
+        version: KeyVersion? = nil,
         by deadline: Moment
     ) async -> WriteOutcome {
         let metadata = KubernetesMetadata(
@@ -110,7 +112,8 @@ extension KubernetesDCS {
             for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == member.text {
                 logger.info("taking the leader's label off the pod \(pod.name), which does not lead any more")
                 let outcome = await patchPod(
-                    pod.name, labels: podLabels.staleLeaderLabels(in: pod.labels), annotations: [], version: pod.version,
+                    pod.name, labels: podLabels.staleLeaderLabels(in: pod.labels), annotations: [],
+                    version: pod.version,
                     by: deadline)
                 if case .unknown(let failure) = outcome {
                     logger.warning("the pod \(pod.name) keeps the leader's label: \(failure)")

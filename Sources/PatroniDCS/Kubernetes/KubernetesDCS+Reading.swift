@@ -87,7 +87,8 @@ extension KubernetesDCS {
     ) async throws(DCSError) -> KubernetesObject? {
         let (resource, name) = (place.resource, place.name)
         let since = caches[resource]?.changeCount ?? 0
-        let call = KubernetesRequest(path: resource.path(namespace, name), expectedStatuses: [.notFound], retriesForbidden: true)
+        let call = KubernetesRequest(
+            path: resource.path(namespace, name), expectedStatuses: [.notFound], retriesForbidden: true)
         let response = try await gateway.call(call, by: deadline)
         if response.errorStatus == .notFound {
             caches[resource, default: KubernetesCache()].evict(name)

@@ -34,7 +34,8 @@ struct LeaderSlice: Sendable {
         labels["kubernetes.io/service-name"] = .string(names.service)
         labels["endpointslice.kubernetes.io/managed-by"] = "patroni"
         var metadata: JSONObject = [
-            "namespace": .string(namespace), "name": .string(names.sliceName(family.rawValue)), "labels": .object(labels),
+            "namespace": .string(namespace), "name": .string(names.sliceName(family.rawValue)),
+            "labels": .object(labels),
         ]
         if let owner, let uid = owner.uid {
             metadata["ownerReferences"] = [
@@ -178,7 +179,8 @@ extension KubernetesDCS {
         logger.warning("removing the address of a former leader from Endpoints \"\(place.name)\"")
         do throws(DCSError) {
             _ = try await send(
-                KubernetesWrite(objectID: place, annotations: [], subsets: []), if: .version(former.version), by: deadline)
+                KubernetesWrite(objectID: place, annotations: [], subsets: []), if: .version(former.version),
+                by: deadline)
         } catch {
             logger.warning("could not update Endpoints \"\(place.name)\": \(error)")
         }
@@ -190,7 +192,9 @@ extension KubernetesDCS {
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
             body: slice.body(isNew: false), expectedStatuses: [.notFound])
         // Create the slice if it does not exist, unless this address family has no addresses.
-        guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else { return }
+        guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else {
+            return
+        }
         call.method = .post
         call.path = KubernetesResource.endpointslices.path(namespace)
         call.body = slice.body(isNew: true)

@@ -55,7 +55,9 @@ extension KubernetesDCS {
         var spec = JSONObject()
         if write.objectID.resource == .leases { (spec, metadata.annotations) = LeaseSpec.split(write.annotations) }
         if condition == .absent { metadata.annotations.removeAll { $0.value == nil } }
-        if names.endpointsWithoutTraffic.contains(write.objectID) { metadata.annotations.append(Self.protectionAnnotation) }
+        if names.endpointsWithoutTraffic.contains(write.objectID) {
+            metadata.annotations.append(Self.protectionAnnotation)
+        }
         var body: JSONObject = ["metadata": metadata.json]
         if !spec.isEmpty { body["spec"] = .object(spec) }
         body["subsets"] = write.subsets
@@ -65,7 +67,8 @@ extension KubernetesDCS {
     /// Returns the write extended so that it also truncates an oversized timeline history on the configuration object.
     /// Patroni or an earlier version might have written such a history, and the configuration might not fit next to it.
     private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
-        guard write.objectID == names.dataObject(names.configuration), let text = cached(write.objectID)?.annotations["history"],
+        guard write.objectID == names.dataObject(names.configuration),
+            let text = cached(write.objectID)?.annotations["history"],
             text.utf8.count > Self.maximumHistorySize * 2, !write.annotations.contains(where: { $0.name == "history" }),
             let history = TimelineHistory(stored: text)
         else { return write }

@@ -131,8 +131,11 @@ extension KubernetesDCS {
     /// Claims the right to bootstrap the cluster by writing an empty `initialize` annotation. Every member writes the
     /// same value, so if a response is lost, `managedFields` shows which member wrote it.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
-        await addAnnotation(KubernetesMetadataEntry("initialize", ""), as: initializeFieldManager, by: deadline) { found, mayBeOurs in
-            if found.annotationsByManager[initializeFieldManager]?.contains("initialize") == true { return .written(found.version) }
+        await addAnnotation(KubernetesMetadataEntry("initialize", ""), as: initializeFieldManager, by: deadline) {
+            found, mayBeOurs in
+            if found.annotationsByManager[initializeFieldManager]?.contains("initialize") == true {
+                return .written(found.version)
+            }
             guard mayBeOurs, found.annotationsByManager.isEmpty else { return .conflict }
             return .unknown(DCSError(.unavailable, "kubernetes: nobody can say who claimed the bootstrap"))
         }

@@ -157,7 +157,9 @@ actor KubernetesDCS: DCSClient {
         defer { lastReportedKeys = keys }
         guard let lastReportedKeys else { return }
         // Several keys share an object and its version, so only a new value counts as a change.
-        for change in DCSChange.between(lastReportedKeys, keys, comparingVersions: false) { changeContinuation.yield(change) }
+        for change in DCSChange.between(lastReportedKeys, keys, comparingVersions: false) {
+            changeContinuation.yield(change)
+        }
     }
 
     var view: KubernetesView { view(names, leader: lockHolder) }
@@ -166,7 +168,8 @@ actor KubernetesDCS: DCSClient {
     func view(_ names: KubernetesNames, leader: String?) -> KubernetesView {
         KubernetesView(
             lock: cached(names.mainLock) ?? names.olderLock.flatMap(cached), leader: leader,
-            configuration: cached(names.dataObject(names.configuration)), failover: cached(names.dataObject(names.failover)),
+            configuration: cached(names.dataObject(names.configuration)),
+            failover: cached(names.dataObject(names.failover)),
             sync: cached(names.dataObject(names.sync)), pods: memberPods(names))
     }
 

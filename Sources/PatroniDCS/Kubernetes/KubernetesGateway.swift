@@ -43,7 +43,8 @@ actor KubernetesGateway: DCSGateway {
     private var isClosed = false
 
     init(
-        access: KubernetesAccess, bypasses: Bool, retriableStatuses: Set<Int>, seed: Int, time: any TimeSource, logger: Logger
+        access: KubernetesAccess, bypasses: Bool, retriableStatuses: Set<Int>, seed: Int, time: any TimeSource,
+        logger: Logger
     ) throws(DCSError) {
         self.access = access
         self.retriableStatuses = retriableStatuses
@@ -65,12 +66,16 @@ actor KubernetesGateway: DCSGateway {
 
     // MARK: Requests
 
-    func call(_ call: KubernetesRequest, by deadline: Moment) async throws(DCSError) -> RetriedResponse<KubernetesResponse> {
+    func call(_ call: KubernetesRequest, by deadline: Moment) async throws(DCSError) -> RetriedResponse<
+        KubernetesResponse
+    > {
         var mayRenewToken = true
         return try await withRetries(by: deadline) { server, end throws(RequestFailure) in
             if isClosed { throw .refused(DCSError(.unreachable, "kubernetes: the store is closed")) }
             let response = try await attempt(call, at: server, by: end)
-            if response.isSuccess || response.errorStatus.map(call.expectedStatuses.contains) == true { return response }
+            if response.isSuccess || response.errorStatus.map(call.expectedStatuses.contains) == true {
+                return response
+            }
             guard response.errorStatus == .unauthorized, mayRenewToken else { throw .refused(response.failure) }
             (token, mayRenewToken) = (nil, false)
             throw .notApplied(response.failure)
@@ -127,7 +132,8 @@ actor KubernetesGateway: DCSGateway {
         }
         lastResponseTimes[server] = time.now
         return try KubernetesResponse(
-            response, from: server, retriable: call.retriesForbidden ? retriableStatuses.union([403]) : retriableStatuses)
+            response, from: server,
+            retriable: call.retriesForbidden ? retriableStatuses.union([403]) : retriableStatuses)
     }
 
     private func request(_ call: KubernetesRequest, at server: KubernetesServer) -> HTTPRequest {

@@ -85,7 +85,9 @@ struct KubernetesNames: Sendable, Hashable {
     var sync: String { "\(baseName)-sync" }
     /// The Endpoints objects that only store annotations and route no traffic. The list is empty if ConfigMaps are
     /// used.
-    var endpointsWithoutTraffic: [KubernetesObjectID] { usesEndpoints ? [sync, failover, configuration].map(dataObject) : [] }
+    var endpointsWithoutTraffic: [KubernetesObjectID] {
+        usesEndpoints ? [sync, failover, configuration].map(dataObject) : []
+    }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
     var service: String { baseName }
 

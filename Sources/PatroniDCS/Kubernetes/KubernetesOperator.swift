@@ -23,7 +23,8 @@ package actor KubernetesOperator {
         guard case .kubernetes(let settings) = configuration.dcs else { return nil }
         let access = try KubernetesAccess.find(settings, environment: environment)
         gateway = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, seed: 0, time: time, logger: logger)
+            access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, seed: 0, time: time,
+            logger: logger)
         self.settings = settings
         self.time = time
         names = KubernetesNames(configuration.cluster, settings: settings)

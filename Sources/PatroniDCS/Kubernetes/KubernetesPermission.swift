@@ -41,7 +41,8 @@ package struct KubernetesPermission: Sendable, Hashable {
     }
 
     /// Returns all permissions that the DCS client uses with these settings in this namespace.
-    static func needed(_ settings: KubernetesSettings, cluster: ClusterID, namespace: String) -> [KubernetesPermission] {
+    static func needed(_ settings: KubernetesSettings, cluster: ClusterID, namespace: String) -> [KubernetesPermission]
+    {
         let names = KubernetesNames(cluster, settings: settings)
         var rights = permissions(["list", "watch", "patch"], .pods, namespace)
         if settings.podIP == nil { rights += self.permissions(["get"], .pods, namespace) }
@@ -83,7 +84,9 @@ package struct KubernetesPermission: Sendable, Hashable {
         }.joined(separator: "---\n")
     }
 
-    private static func role(_ rights: [KubernetesPermission], _ namespace: String, _ account: KubernetesAccount) -> String {
+    private static func role(_ rights: [KubernetesPermission], _ namespace: String, _ account: KubernetesAccount)
+        -> String
+    {
         var rules: [(of: KubernetesPermission, verbs: [String])] = []
         for right in rights {
             let index = rules.firstIndex {

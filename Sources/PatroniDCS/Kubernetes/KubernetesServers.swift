@@ -35,7 +35,8 @@ struct KubernetesServers: Sendable, Hashable {
 
     /// The servers in the order to try. The Service comes last, because it might route to a server that is not listed.
     var inOrder: [KubernetesServer] {
-        [current] + candidates.filter { $0 != current } + (candidates.contains(service) || current == service ? [] : [service])
+        [current] + candidates.filter { $0 != current }
+            + (candidates.contains(service) || current == service ? [] : [service])
     }
 
     /// Returns whether the server list is due for a refresh.

@@ -32,7 +32,8 @@ extension DCSGateway {
         isUrgent: Bool = true, by deadline: Moment,
         _ send: (Server, Moment) async throws(RequestFailure) -> Answer
     ) async throws(DCSError) -> RetriedResponse<Answer> {
-        var attempts = RetrySchedule<Server>(attemptsPerServer: Self.attemptsPerServer, isUrgent: isUrgent, by: deadline)
+        var attempts = RetrySchedule<Server>(
+            attemptsPerServer: Self.attemptsPerServer, isUrgent: isUrgent, by: deadline)
         var isFirst = true
         while true {
             let step = attempts.next(at: time.now, isCancelled: Task.isCancelled)

@@ -65,7 +65,8 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     mutating func beginRound(_ servers: [Server], at now: Moment) {
         remainingServers = servers[...]
         let count = max(1, servers.count)
-        attemptTimeout = max(.seconds(1), (deadline - now) / (count * attemptsPerServer[min(count, attemptsPerServer.count) - 1]))
+        attemptTimeout = max(
+            .seconds(1), (deadline - now) / (count * attemptsPerServer[min(count, attemptsPerServer.count) - 1]))
     }
 
     /// Records the failure of the last step.

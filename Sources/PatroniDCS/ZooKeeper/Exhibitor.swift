@@ -36,7 +36,9 @@ actor Exhibitor {
             isPolling = true
             Task { await poll() }
         }
-        while knownServers.isEmpty, isPolling, time.now < deadline { await time.sleep(until: time.now + .milliseconds(10)) }
+        while knownServers.isEmpty, isPolling, time.now < deadline {
+            await time.sleep(until: time.now + .milliseconds(10))
+        }
         return knownServers.isEmpty ? nil : knownServers
     }
 

@@ -79,7 +79,8 @@ final class ZooKeeperChannel: Sendable {
         do throws(HTTPFailure) { return try result.get() } catch { throw RequestFailure("zookeeper", error) }
     }
 
-    private func send(_ messages: [[UInt8]], _ continuation: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>) {
+    private func send(_ messages: [[UInt8]], _ continuation: CheckedContinuation<Result<[[UInt8]], HTTPFailure>, Never>)
+    {
         let end = state.withLock { state -> HTTPFailure? in
             if let end = state.closeReason { return end }
             state.pendingBatches.append(PendingBatch(outstandingCount: messages.count, continuation: continuation))

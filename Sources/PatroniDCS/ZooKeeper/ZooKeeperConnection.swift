@@ -95,7 +95,9 @@ final class ZooKeeperConnection: Sendable {
         let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.aclEntries) }
         var responses: [ZooKeeperResponse] = []
         for (request, message) in zip(requests, try await channel.exchange(messages, by: deadline)) {
-            do throws(RecordError) { responses.append(try request.read(message)) } catch { throw channel.malformedResponse }
+            do throws(RecordError) { responses.append(try request.read(message)) } catch {
+                throw channel.malformedResponse
+            }
         }
         for response in responses where response.error != 0 {
             switch ZooKeeperError(rawValue: response.error) {

@@ -145,7 +145,8 @@ extension ZooKeeperChange {
     }
 
     private static func write(
-        _ writer: inout RecordWriter, _ path: String, _ value: String, _ grants: [ZooKeeperSettings.ACLEntry], flags: Int32
+        _ writer: inout RecordWriter, _ path: String, _ value: String, _ grants: [ZooKeeperSettings.ACLEntry],
+        flags: Int32
     ) {
         writer.text(path)
         writer.text(value)

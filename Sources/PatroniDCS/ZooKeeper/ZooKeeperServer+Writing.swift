@@ -17,7 +17,8 @@ extension ZooKeeperServer {
         while true {
             let seen =
                 write.operations == [.deleteAll]
-                ? try await readSubtree(directory, isUrgent, deadline) : try await readNodes(for: write, isUrgent, deadline)
+                ? try await readSubtree(directory, isUrgent, deadline)
+                : try await readNodes(for: write, isUrgent, deadline)
             let found = seen.nodes[path(write.key)].flatMap(ExistingKey.init)
             guard write.condition.holds(for: found?.stored) else { return .refused(found, wasRepeated: wasRepeated) }
             let changes = changes(write, seen)
@@ -39,7 +40,8 @@ extension ZooKeeperServer {
 
     // MARK: Reading
 
-    private func readNodes(for write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
+    private func readNodes(for write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError)
+        -> ZooKeeperNodeSnapshot
     {
         let keys = Set(write.operations.compactMap(\.key) + [write.key]).map(path)
         // Read the directories before the keys. A key that is created in between then makes the transaction fail (see
@@ -51,7 +53,8 @@ extension ZooKeeperServer {
         return ZooKeeperNodeSnapshot(revision: responses[0].revision, nodes: Self.existing(paths, responses))
     }
 
-    private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ZooKeeperNodeSnapshot
+    private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError)
+        -> ZooKeeperNodeSnapshot
     {
         var seen = ZooKeeperNodeSnapshot(revision: 0, nodes: [:])
         var next = [top]
@@ -116,7 +119,8 @@ extension ZooKeeperServer {
                     changes.append(create)
                     continue
                 }
-                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.isSignificant(key, node.value, value) {
+                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.isSignificant(key, node.value, value)
+                {
                     changes.append(.set(path(key), value, version: version(node)))
                 } else {
                     changes += [.delete(path(key), version: version(node)), create]
@@ -142,10 +146,13 @@ extension ZooKeeperServer {
     private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.key)]?.state else { return [] }
         let check = ZooKeeperChange.check(path(write.key), version: state.version)
-        guard state.ephemeralOwner != 0, let creations = seen.nodes[directory]?.state?.childCreations else { return [check] }
+        guard state.ephemeralOwner != 0, let creations = seen.nodes[directory]?.state?.childCreations else {
+            return [check]
+        }
         let markerPrefix = "\(directory)/turn-"
         return [
-            .createSequential(markerPrefix), .delete(markerPrefix + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),
+            .createSequential(markerPrefix),
+            .delete(markerPrefix + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),
             check,
         ]
     }

@@ -19,7 +19,9 @@ final class ZooKeeperServer: KeyServer {
     let directory: String
 
     /// The nodes that have children instead of a value.
-    private static let directories = [ClusterKey.members, ClusterKey.leaderOptime].map { String($0.prefix { $0 != "/" }) }
+    private static let directories = [ClusterKey.members, ClusterKey.leaderOptime].map {
+        String($0.prefix { $0 != "/" })
+    }
 
     init(_ gateway: ZooKeeperGateway, root: String, path: ClusterPath, time: any TimeSource) {
         self.gateway = gateway
@@ -91,7 +93,9 @@ final class ZooKeeperServer: KeyServer {
                 && values.allSatisfy { $0.state?.modificationZxid ?? .max <= revision }
             guard isConsistent else { continue }
             var keys: [String: StoredKey] = [:]
-            for (name, response) in zip(names, values) { keys[String(name.dropFirst())] = ExistingKey(response)?.stored }
+            for (name, response) in zip(names, values) {
+                keys[String(name.dropFirst())] = ExistingKey(response)?.stored
+            }
             return KeySnapshot(keys: keys, revision: revision)
         }
     }

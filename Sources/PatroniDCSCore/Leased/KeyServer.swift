@@ -32,7 +32,8 @@ package protocol KeyServer: Sendable {
     /// write.
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot
     /// Performs a quorum read that reports only whether any key changed after `revision`.
-    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError)
+        -> KeyChangeCheck
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult
 
     /// Passes all changes since `revision` to `handle` until it returns false, the stream fails or the task is

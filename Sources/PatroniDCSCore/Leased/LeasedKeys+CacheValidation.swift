@@ -61,7 +61,9 @@ extension LeasedKeys {
     /// keeps reporting an old revision, so a stale cache would appear current. Non-leaders therefore perform a quorum
     /// read periodically, and whenever the DCS servers elect a new leader.
     private func hasRecentQuorumConfirmation() async -> Bool {
-        guard let quorumConfirmation, time.now - quorumConfirmation.moment < session.timings.ttl * 10 else { return false }
+        guard let quorumConfirmation, time.now - quorumConfirmation.moment < session.timings.ttl * 10 else {
+            return false
+        }
         return await server.term == quorumConfirmation.term
     }
 
@@ -72,7 +74,9 @@ extension LeasedKeys {
         if let seen = observedRevision.take(), (cache.revision ?? 0) < seen.revision {
             await time.sleep(until: time.now + Self.eventGracePeriod)
         }
-        if server.supportsCacheValidation, isStreaming, cache.confirmedAt != nil, let keys = try await unchangedKeys(by: deadline) {
+        if server.supportsCacheValidation, isStreaming, cache.confirmedAt != nil,
+            let keys = try await unchangedKeys(by: deadline)
+        {
             return keys
         }
         return try await readFromServer(isNewest: true, by: deadline)

@@ -35,7 +35,9 @@ extension LeasedKeys {
             if let grant = try await server.renewSession(id, isUrgent: !isFollower, by: deadline) {
                 await restartWatchIfServerChanged()
                 session.recordRenewal(id, sent: sent, validity: grant.validity)
-                observedRevision = grant.revision.map { ObservedRevision(revision: $0, sentAt: sent, cachedRevision: known) }
+                observedRevision = grant.revision.map {
+                    ObservedRevision(revision: $0, sentAt: sent, cachedRevision: known)
+                }
                 return id
             }
             logger.info("\(dcsType): session \(id) has expired")
@@ -90,7 +92,9 @@ extension LeasedKeys {
 
     /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
     /// moved to the current one.
-    private func claimLeaderKey(_ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment) async -> LeaderLockResponse {
+    private func claimLeaderKey(_ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment) async
+        -> LeaderLockResponse
+    {
         let key = ClusterKey.leader
         var failedAttempts = 0
         do throws(DCSError) {

@@ -49,7 +49,9 @@ extension LeasedKeys {
         if wasRebuilt { restartWatch() }
         // Compare the keys themselves, because changes to some keys produce no change notification.
         let isMissingSome = wasConfirmed && !isOvertaken && cache.keys != read.keys
-        for change in cache.replace(read.keys, at: read.revision, isNewest: wasRebuilt) { changeContinuation.yield(change) }
+        for change in cache.replace(read.keys, at: read.revision, isNewest: wasRebuilt) {
+            changeContinuation.yield(change)
+        }
         if isStreaming, streamNumber == generation {
             cache.confirm(sent)
             if isMissingSome { restartWatchIfStalled() }
@@ -149,7 +151,9 @@ extension LeasedKeys {
             for change in cache.apply(events) { changeContinuation.yield(change) }
         case .state(let reading):
             receivedMessageCount += 1
-            for change in cache.replace(reading.keys, at: reading.revision, isNewest: false) { changeContinuation.yield(change) }
+            for change in cache.replace(reading.keys, at: reading.revision, isNewest: false) {
+                changeContinuation.yield(change)
+            }
         case .ended(let reason, let isCompacted):
             logger.info("\(dcsType): the watch ended: \(reason)")
             if isCompacted {

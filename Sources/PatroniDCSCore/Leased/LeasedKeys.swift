@@ -40,7 +40,8 @@ package actor LeasedKeys: KeyBackend {
     var isClosed = false
 
     package init(
-        _ server: any KeyServer, timings: DCSTimings, isControlClient: Bool = false, time: any TimeSource, logger: Logger
+        _ server: any KeyServer, timings: DCSTimings, isControlClient: Bool = false, time: any TimeSource,
+        logger: Logger
     ) {
         self.server = server
         dcsType = server.dcsType

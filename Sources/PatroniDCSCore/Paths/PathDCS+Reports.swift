@@ -8,7 +8,8 @@ extension PathDCS {
         let key = ClusterKey.member(member)
         do throws(DCSError) {
             let session = try await backend.session(by: deadline)
-            if let publishedMember, publishedMember.value == value, let stored = cachedKeys[key], stored.session == session,
+            if let publishedMember, publishedMember.value == value, let stored = cachedKeys[key],
+                stored.session == session,
                 stored.value == publishedMember.text
             {
                 return .written(stored.version)

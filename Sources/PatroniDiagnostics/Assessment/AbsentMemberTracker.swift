@@ -13,7 +13,9 @@ package struct AbsentMemberTracker: Sendable {
     /// Records which members are present. A member that has been absent for an hour is forgotten, because it might have
     /// been removed on purpose.
     package mutating func update(with cluster: Cluster, at now: WallTime) {
-        for name in knownMembers.keys where absentSince[name] == nil && !cluster.hasMember(name) { absentSince[name] = now }
+        for name in knownMembers.keys where absentSince[name] == nil && !cluster.hasMember(name) {
+            absentSince[name] = now
+        }
         absentSince = absentSince.filter { !cluster.hasMember($0.key) && now - $0.value < .seconds(3600) }
         knownMembers = knownMembers.filter { absentSince[$0.key] != nil }
         for member in cluster.members { knownMembers[member.name] = member }

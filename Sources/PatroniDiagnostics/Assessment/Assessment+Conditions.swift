@@ -15,7 +15,8 @@ extension Assessment {
         fullVolume(of: name).map { path in
             Problem(
                 brief: "volume is full", message: "The volume of \"\(path)\" on \(name) is full.",
-                advice: "Free up space or enlarge the volume, but delete nothing in the data directory.", isSevere: true)
+                advice: "Free up space or enlarge the volume, but delete nothing in the data directory.", isSevere: true
+            )
         }
     }
 

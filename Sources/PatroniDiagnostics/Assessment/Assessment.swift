@@ -55,7 +55,8 @@ package struct Assessment: Sendable {
         let leading = rows.first { $0.name == leader }
         members = rows.map { member($0, leading) }
         for (name, since) in facts.absentSince {
-            members.append(facts.responses[name]?.statusPage == nil ? absentMember(name, since) : unregisteredMember(name))
+            members.append(
+                facts.responses[name]?.statusPage == nil ? absentMember(name, since) : unregisteredMember(name))
         }
         for name in previouslyAbsentMembers { members.append(absentMember(name, nil)) }
         let departed = Set((etcdReports.first?.departedNodes ?? []).map { MemberName($0).slotName })
@@ -148,7 +149,9 @@ package struct Assessment: Sendable {
     }
 
     /// Returns the problem of a replica, or nil if it is healthy.
-    private func replicaProblem(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?, _ member: Member) -> Problem? {
+    private func replicaProblem(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?, _ member: Member)
+        -> Problem?
+    {
         let name = row.name
         if member.isUnreachable { return unreachableProblem(of: name, leader) }
         if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? problem(withState: row) {
@@ -207,7 +210,8 @@ package struct Assessment: Sendable {
     private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> Problem {
         if let leader, isStreaming(name, from: leader.name) {
             return Problem(
-                brief: "agent does not answer", message: "The agent of \(name) does not answer; its PostgreSQL streams.",
+                brief: "agent does not answer",
+                message: "The agent of \(name) does not answer; its PostgreSQL streams.",
                 advice: "Look at the service patroni on \(name).", isSevere: true)
         }
         return Problem(
@@ -219,7 +223,8 @@ package struct Assessment: Sendable {
         let name = row.name
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
-            return Problem(brief: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
+            return Problem(
+                brief: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
             if let reason = failureReason(of: name) { return startProblem(name, reason) }
             return Problem(brief: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")

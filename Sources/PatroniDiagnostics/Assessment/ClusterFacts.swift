@@ -21,7 +21,8 @@ package struct ClusterFacts: Sendable {
 
     package init(
         scope: String, cluster: Cluster, settings: ClusterSettings, at: WallTime, dcsError: String? = nil,
-        responses: [MemberName: MemberResponse] = [:], absentSince: [MemberName: WallTime] = [:], lease: LeaseView? = nil
+        responses: [MemberName: MemberResponse] = [:], absentSince: [MemberName: WallTime] = [:],
+        lease: LeaseView? = nil
     ) {
         self.scope = scope
         self.cluster = cluster

@@ -40,7 +40,8 @@ package struct EtcdReport: Sendable, Hashable {
     /// wrote the report.
     package func published(by member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
-        let trouble = "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."
+        let trouble =
+            "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."
         return EtcdReport(at: at, summary: "", problems: [trouble], departedNodes: departedNodes)
     }
 }

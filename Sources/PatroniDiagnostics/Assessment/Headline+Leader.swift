@@ -12,7 +12,8 @@ extension Assessment {
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
             let waits = !assessment.settings.isPaused && !assessment.candidates.isEmpty
             return Headline(
-                .bad, "Writes may not work. \(leader.name) leads, but does not answer.", assessment.failoverAdvice(for: leader),
+                .bad, "Writes may not work. \(leader.name) leads, but does not answer.",
+                assessment.failoverAdvice(for: leader),
                 waitsForLease: waits)
         },
         HeadlineRule("leader-is-being-asked") { assessment in
@@ -101,25 +102,31 @@ extension Assessment {
             }
         },
         HeadlineRule("agent-may-not-log-in") { assessment in
-            guard let (leader, report) = assessment.leaderWriteReport, case .loginRefused(let why) = report.outcome else { return nil }
+            guard let (leader, report) = assessment.leaderWriteReport, case .loginRefused(let why) = report.outcome
+            else { return nil }
             return Headline(
                 .unknown, "Whether writes work is not known. PostgreSQL on \(leader) refuses the agent's login.",
                 "\(ConnectionErrorAdvice.forAgent(why)) PostgreSQL says: \(why)")
         },
         HeadlineRule("read-only") { assessment in
-            guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome else { return nil }
+            guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome
+            else { return nil }
             return Headline(
                 .bad, "Writes are refused. \(leader) leads, but \(setting) is on.",
                 "Switch it off: patronictl edit-config, or ALTER SYSTEM RESET \(setting) on \(leader) and a reload.")
         },
         HeadlineRule("commits-wait") { assessment in
-            guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmed else { return nil }
+            guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmed else {
+                return nil
+            }
             return Headline(
-                .bad, "Writes wait. \(leader) leads, but no standby confirms its commits.", assessment.blockedCommitAdvice(of: report, leader)
+                .bad, "Writes wait. \(leader) leads, but no standby confirms its commits.",
+                assessment.blockedCommitAdvice(of: report, leader)
             )
         },
         HeadlineRule("strict-without-standby") { assessment in
-            guard let leader = assessment.leader, assessment.settings.isSynchronousModeStrict, assessment.lacksSynchronousStandby,
+            guard let leader = assessment.leader, assessment.settings.isSynchronousModeStrict,
+                assessment.lacksSynchronousStandby,
                 assessment.leaderWriteReport?.report.outcome != .written
             else { return nil }
             return Headline(
@@ -208,7 +215,9 @@ extension Assessment {
                 "The store does not answer this machine, so what stands below may be old: \(trouble)")
         },
         HeadlineRule("leader-volume-is-full") { assessment in
-            guard let leader = assessment.leader, let trouble = assessment.fullVolumeProblem(of: leader.name) else { return nil }
+            guard let leader = assessment.leader, let trouble = assessment.fullVolumeProblem(of: leader.name) else {
+                return nil
+            }
             return Headline(.warning, assessment.healthySummary, "\(trouble.message) \(trouble.advice)")
         },
         HeadlineRule("maintenance-mode") { assessment in
@@ -228,13 +237,15 @@ extension Assessment {
                 return Headline(.warning, assessment.healthySummary, "\(none)\(first.message) \(first.advice)\(some)")
             }
             return Headline(
-                .warning, assessment.healthySummary, "\(none)\(problems.count) of \(others.count) replicas are not well.\(some)",
+                .warning, assessment.healthySummary,
+                "\(none)\(problems.count) of \(others.count) replicas are not well.\(some)",
                 details: problems.prefix(5).map { "\($0.message) \($0.advice)" })
         },
         HeadlineRule("no-successor") { assessment in
             guard let leader = assessment.leader, assessment.candidates.isEmpty else { return nil }
             if assessment.members.count == 1 {
-                return Headline(.good, assessment.healthySummary, "Nothing to do. There is no replica that could take over.")
+                return Headline(
+                    .good, assessment.healthySummary, "Nothing to do. There is no replica that could take over.")
             }
             if assessment.delayNotes.count == assessment.members.count - 1 {
                 return Headline(
@@ -246,7 +257,8 @@ extension Assessment {
                 assessment.lacksSynchronousStandby
                 ? "none is synchronous. Wait some seconds; if it stays so, take the tag nosync off one of them"
                 : "their tags forbid it. Take nofailover off one of them, or add a replica"
-            return Headline(.warning, assessment.healthySummary, "No replica can take over if \(leader.name) fails: \(why).")
+            return Headline(
+                .warning, assessment.healthySummary, "No replica can take over if \(leader.name) fails: \(why).")
         },
         HeadlineRule("restart-is-due") { assessment in
             let names = assessment.members.filter { $0.row?.pendingRestart == true }.map(\.name.text)
@@ -259,7 +271,8 @@ extension Assessment {
         HeadlineRule("all-is-well") { assessment in
             assessment.leader.map { _ in
                 Headline(
-                    .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.", details: assessment.delayNotes)
+                    .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.",
+                    details: assessment.delayNotes)
             }
         },
     ]

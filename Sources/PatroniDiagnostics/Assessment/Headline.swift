@@ -56,7 +56,8 @@ extension Assessment {
         var headline = self.headline
         guard headline.waitsForLease else { return headline }
         let remaining = facts.lease.map { $0.expiresAt - now } ?? settings.ttl
-        headline.advice += remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ": any moment now."
+        headline.advice +=
+            remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ": any moment now."
         headline.waitsForLease = false
         return headline
     }
@@ -64,11 +65,17 @@ extension Assessment {
     /// The rules in order of precedence. The first match wins. Conditions that block writes come before warnings.
     static let rules: [HeadlineRule] =
         [
-            HeadlineRule("nothing-known") { assessment in assessment.members.isEmpty ? assessment.noMembersHeadline : nil },
-            HeadlineRule("no-agent-answers") { assessment in assessment.reachableMembers.isEmpty ? assessment.agentsUnreachableHeadline : nil },
+            HeadlineRule("nothing-known") { assessment in
+                assessment.members.isEmpty ? assessment.noMembersHeadline : nil
+            },
+            HeadlineRule("no-agent-answers") { assessment in
+                assessment.reachableMembers.isEmpty ? assessment.agentsUnreachableHeadline : nil
+            },
             HeadlineRule("store-is-gone") { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
             HeadlineRule("major-upgrade-stalled") { assessment in
-                guard let plan = assessment.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
+                guard let plan = assessment.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else {
+                    return nil
+                }
                 return Headline(
                     .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
                     "Correct the cause on that node, and the upgrade continues.", details: [plan.text])
@@ -76,19 +83,24 @@ extension Assessment {
             HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
             HeadlineRule("major-upgrade") { assessment in
                 guard let plan = assessment.facts.cluster.upgrade, plan.isInProgress else { return nil }
-                if !plan.blocksWrites, assessment.facts.responses.values.contains(where: { $0.writes?.isBlocked == true }) {
+                if !plan.blocksWrites,
+                    assessment.facts.responses.values.contains(where: { $0.writes?.isBlocked == true })
+                {
                     return nil
                 }
                 let writes = plan.blocksWrites ? "Writes wait" : "Writes work"
                 return Headline(
-                    plan.blocksWrites ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.targetVersion).",
+                    plan.blocksWrites ? .bad : .warning,
+                    "\(writes). The cluster is going to PostgreSQL \(plan.targetVersion).",
                     "\(plan.text). patronictl upgrade --continue tells how it gets on.")
             },
         ] + leaderRules + writeRules + warningRules
 
     // MARK: Helpers for the rules
 
-    var reachableMembers: [Member] { members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil } }
+    var reachableMembers: [Member] {
+        members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil }
+    }
     /// The longest time that an agent can go without a response from a healthy DCS.
     private var dcsContactTimeout: Duration { settings.loopWait + settings.retryTimeout }
 
@@ -97,7 +109,9 @@ extension Assessment {
     func hasLostDCS(_ member: Member) -> Bool {
         guard let response = facts.responses[member.name] else { return false }
         if response.isFailsafeActive { return true }
-        guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else { return false }
+        guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else {
+            return false
+        }
         return facts.at - seen > dcsContactTimeout
     }
 
@@ -147,7 +161,8 @@ extension Assessment {
     private var dcsDownHeadline: Headline {
         let bring = "Bring the store back"
         guard let writer = reachableMembers.first(where: { facts.responses[$0.name]?.acceptsWrites == true }) else {
-            let readable = reachableMembers.filter { facts.responses[$0.name]?.statusPage?["state"] == "running" }.map(\.name.text)
+            let readable = reachableMembers.filter { facts.responses[$0.name]?.statusPage?["state"] == "running" }.map(
+                \.name.text)
             let reads = readable.isEmpty ? "" : " Reads work on \(readable.joinedAsList("and"))."
             if settings.isStandbyCluster {
                 return Headline(
@@ -186,7 +201,9 @@ extension Assessment {
 
     private var noLeaderHeadline: Headline {
         let message = "Writes don't work. No member leads."
-        if settings.isPaused, let primary = promotionObstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?.name
+        if settings.isPaused,
+            let primary = promotionObstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?
+                .name
         {
             return Headline(
                 .bad, "\(primary) is running as a primary without the leader lock.",

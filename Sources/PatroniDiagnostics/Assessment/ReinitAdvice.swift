@@ -23,7 +23,8 @@ extension Assessment {
     /// Returns the cause from an agent's message, together with advice to reinitialize the member and the cost of doing
     /// so. Returns nil if the problem might be fixed without reinitializing.
     func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
-        let copy = "its data anew\(actionHint("i", "reinit \(facts.scope) \(name)"))\(reinitCost.map { ": \($0)" } ?? "")."
+        let copy =
+            "its data anew\(actionHint("i", "reinit \(facts.scope) \(name)"))\(reinitCost.map { ": \($0)" } ?? "")."
         guard needsReinit else {
             // PostgreSQL logs this message if a replica has WAL that the leader never had.
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }

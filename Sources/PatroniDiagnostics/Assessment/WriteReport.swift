@@ -81,7 +81,8 @@ package struct WriteReport: Sendable, Hashable {
         var out: JSONObject = ["writes": .string(outcomeCode), "at": .string(at.iso8601())]
         switch outcome {
         case .written, .unconfirmed: break
-        case .readOnly(let text), .refused(let text), .loginRefused(let text), .timedOut(let text): out["says"] = .string(text)
+        case .readOnly(let text), .refused(let text), .loginRefused(let text), .timedOut(let text):
+            out["says"] = .string(text)
         }
         if case .refused = outcome { out["cause"] = .string(refusalCause.rawValue) }
         if !commitLevel.isEmpty {

@@ -34,7 +34,8 @@ package struct CycleRecord: Sendable, Hashable, Codable {
     }
 
     package init(
-        observation: Observation, ruleState: RuleState, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
+        observation: Observation, ruleState: RuleState, steps: [Step], took: Duration = .zero,
+        leaderLastSeen: Moment? = nil
     ) {
         self.observation = observation
         self.ruleState = ruleState
@@ -141,4 +142,6 @@ extension Observation: HasDefaults {
             dcs: .unreachable(DCSError(.unreachable, "")), directory: .empty, server: .stopped)
     }
 }
-extension ShutdownRecord: HasDefaults { package static var defaultValue: ShutdownRecord { ShutdownRecord(.defaultValue) } }
+extension ShutdownRecord: HasDefaults {
+    package static var defaultValue: ShutdownRecord { ShutdownRecord(.defaultValue) }
+}

@@ -37,7 +37,8 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         case transactionsLost(String)
 
         private enum CodingKeys: String, CodingKey {
-            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads", fenced, suspended = "held", resumed = "released", transactionsLost = "lost"
+            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads",
+                fenced, suspended = "held", resumed = "released", transactionsLost = "lost"
         }
         private enum StartedCodingKeys: String, CodingKey { case version }
         private enum EndedCodingKeys: String, CodingKey { case _0, _1, took }

@@ -83,7 +83,9 @@ package struct FlightLog: Sendable {
     /// Returns true, and records the time, if it is time to query the other members for why they cannot be promoted.
     /// This is needed when the HA cycle reached its decision without querying them.
     package mutating func beginQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
-        if let lastQuery, lastQuery.fingerprint == report.fingerprint, now - lastQuery.at < Self.queryInterval { return false }
+        if let lastQuery, lastQuery.fingerprint == report.fingerprint, now - lastQuery.at < Self.queryInterval {
+            return false
+        }
         lastQuery = (report.fingerprint, now)
         return true
     }

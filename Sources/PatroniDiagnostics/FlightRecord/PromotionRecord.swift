@@ -61,7 +61,8 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .guardsMissing(let why): "no promotion: \(why)"
         case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
         case .noInterveningLeader: "no other member has led since the members were asked"
-        case .interveningLeader(let change): "no promotion, another member has led since the members were asked: \(change)"
+        case .interveningLeader(let change):
+            "no promotion, another member has led since the members were asked: \(change)"
         case .dcsUnreachable(let failure): "no promotion yet, the store does not answer: \(failure)"
         case .syncWritten(.written, _): "/sync names us as the leader"
         case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"

@@ -13,7 +13,10 @@ extension FlightEntry {
         switch event {
         case .started(let version): return line("the agent has started, version \(version)")
         case .requested(let job):
-            return [TransitionReport.Line(at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)]
+            return [
+                TransitionReport.Line(
+                    at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)
+            ]
         case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.text)", took: took)
         case .noLeader(let report): return line(report.text)
         case .shutdown(let record): return record.lines
@@ -22,7 +25,8 @@ extension FlightEntry {
             let text =
                 "the fencer ended PostgreSQL (\(processes) processes): another member could lead, the agent stood still"
             return [TransitionReport.Line(at: at - ago, text: text)]
-        case .suspended: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
+        case .suspended:
+            return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
         case .resumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
         case .transactionsLost(let sentence): return line(sentence)
         case .cycle(let cycle): return cycle.lines(after: previous)
@@ -55,9 +59,11 @@ extension CycleRecord {
             }
             // A job that has just started has no duration yet. The line for its end reports it.
             let took: Duration? = if case .begin = action { nil } else { step.took }
-            return TransitionReport.Line(at: at, text: text, took: took, rule: step.verdict.rule, ruleExplanation: because)
+            return TransitionReport.Line(
+                at: at, text: text, took: took, rule: step.verdict.rule, ruleExplanation: because)
         case .settled(let reason, _), .halt(let reason), .withdraw(let reason):
-            return TransitionReport.Line(at: at, text: reason.text(observation.me), rule: step.verdict.rule, ruleExplanation: because)
+            return TransitionReport.Line(
+                at: at, text: reason.text(observation.me), rule: step.verdict.rule, ruleExplanation: because)
         }
     }
 

@@ -13,7 +13,8 @@ package enum SteadyState: Sendable, Hashable {
 extension CycleRecord {
     /// The member's steady state, or nil while a transition is in progress or the leader is unknown.
     package var steadyState: SteadyState? {
-        guard case .settled = finalVerdict?.decision, observation.job == nil, !beginsJob, let cluster, !cluster.isUnlocked,
+        guard case .settled = finalVerdict?.decision, observation.job == nil, !beginsJob, let cluster,
+            !cluster.isUnlocked,
             let leader = cluster.leader?.name, let running = observation.server.running
         else { return nil }
         if leader != observation.me {

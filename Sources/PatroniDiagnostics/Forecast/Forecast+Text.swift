@@ -15,7 +15,9 @@ extension Forecast {
             )
         }
         if !nextLeaders.isEmpty, nextLeaders != [formerLeader] { lines.append(lossText) }
-        if let recoveryTime { lines.append("When the store is back, writes would go on after \(recoveryTime.formatted).") }
+        if let recoveryTime {
+            lines.append("When the store is back, writes would go on after \(recoveryTime.formatted).")
+        }
         if let successors, let leader = formerLeader {
             lines.append(
                 successors.isEmpty

@@ -86,14 +86,18 @@ extension LiveCluster {
     // MARK: Leader failure
 
     private func forecastLeaderLoss(_ event: WhatIf, _ link: WhatIfMember.Connectivity) -> Forecast {
-        var (winners, ahead, pause, orphaned) = (Set<MemberName>(), Set<MemberName>(), DurationBounds(), DurationBounds())
+        var (winners, ahead, pause, orphaned) = (
+            Set<MemberName>(), Set<MemberName>(), DurationBounds(), DurationBounds()
+        )
         var (obstacles, isStuck) = ([MemberName: PromotionObstacle](), false)
         let others = cluster.members.filter { $0.name != leader }
         for member in others {
             for pace in WhatIfSimulation.Timing.allCases {
                 var rehearsal = WhatIfSimulation(self, pace, fastestMember: member.name)
                 rehearsal.injectFailure(leader, link)
-                if let time = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }), let winner = rehearsal.writablePrimary {
+                if let time = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }),
+                    let winner = rehearsal.writablePrimary
+                {
                     winners.insert(winner)
                     pause.add(time)
                 } else if let winner = rehearsal.primary {
@@ -151,7 +155,8 @@ extension LiveCluster {
     // MARK: Replica failure
 
     private func forecastReplicaLoss(_ event: WhatIf, _ name: MemberName) -> Forecast {
-        var forecast = Forecast(event, from: leader, nextLeaders: leader.map { [$0] } ?? [], writes: writes(without: name))
+        var forecast = Forecast(
+            event, from: leader, nextLeaders: leader.map { [$0] } ?? [], writes: writes(without: name))
         let rest = without(name).with(settings)
         forecast.successors = leader.map { rest.forecastLeaderLoss(.failure($0), .dead).nextLeaders }
         if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
@@ -197,7 +202,9 @@ extension LiveCluster {
         for pace in WhatIfSimulation.Timing.allCases {
             var rehearsal = WhatIfSimulation(self, pace)
             rehearsal.isDCSAvailable = false
-            guard let time = rehearsal.run(for: simulationHorizon * 2, until: { $0.writesStoppedAt != nil }) else { continue }
+            guard let time = rehearsal.run(for: simulationHorizon * 2, until: { $0.writesStoppedAt != nil }) else {
+                continue
+            }
             stop.add(time)
             // Run long enough for all members to reach a steady state without the DCS.
             _ = rehearsal.run(for: simulationHorizon, until: { _ in false })
@@ -206,7 +213,9 @@ extension LiveCluster {
             // In the slow case, add `retry_timeout`, because an agent might still be waiting for a DCS request that it
             // sent during the outage.
             let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
-            if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) { recovery.add(back + waiting) }
+            if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) {
+                recovery.add(back + waiting)
+            }
         }
         var forecast = Forecast(
             .dcsOutage, from: leader, nextLeaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
@@ -237,7 +246,8 @@ extension LiveCluster {
                 rehearsal.wake(after: .zero)
                 let former = leader
                 _ = rehearsal.run(
-                    for: simulationHorizon, until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.refusal != nil })
+                    for: simulationHorizon,
+                    until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.refusal != nil })
                 refusal = refusal ?? rehearsal.refusal
                 guard let stopped = rehearsal.writesStoppedAt, let winner = rehearsal.writablePrimary else { continue }
                 winners.insert(winner)

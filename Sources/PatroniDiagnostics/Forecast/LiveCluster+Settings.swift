@@ -13,7 +13,9 @@ extension LiveCluster {
         if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
         copy.cluster.successors = .noSuccessors
         if settings.takeoverKey == .successors, cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false {
-            let names = cluster.members.filter { $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil }.map(
+            let names = cluster.members.filter {
+                $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil
+            }.map(
                 \.name)
             copy.cluster.successors = TakeoverList(
                 of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
@@ -21,7 +23,9 @@ extension LiveCluster {
         // Enable sealed failover only for patroni-swift members. They are recognized by the `guards` field in their
         // member key, which Python Patroni does not write.
         for index in cluster.members.indices
-        where cluster.members[index].fencingMechanisms != nil && (settings.isSynchronous || settings.allowsAsyncSealedFailover) {
+        where cluster.members[index].fencingMechanisms != nil
+            && (settings.isSynchronous || settings.allowsAsyncSealedFailover)
+        {
             copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingStatus()
         }
         if !settings.isSynchronous { return copy }
@@ -38,7 +42,9 @@ extension LiveCluster {
         let usual = Set(startedJobs)
         var other = self
         other.settings = settings
-        var lines = other.startedJobs.filter { !usual.contains($0) }.map { "\($0.member): \($0.reason.text($0.member))" }
+        var lines = other.startedJobs.filter { !usual.contains($0) }.map {
+            "\($0.member): \($0.reason.text($0.member))"
+        }
         if let leader, settings.isSynchronous {
             let standbys = with(settings).cluster.sync.standbys
             if standbys.isEmpty, settings.isSynchronousModeStrict {

@@ -45,7 +45,8 @@ package struct LiveCluster: Sendable, Hashable {
         copy.cluster.sync.standbys.removeAll { $0.matches(name) }
         let list = cluster.successors
         copy.cluster.successors = TakeoverList(
-            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silenceTimeout, version: list.version)
+            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silenceTimeout,
+            version: list.version)
         copy.reports[name] = nil
         return copy
     }

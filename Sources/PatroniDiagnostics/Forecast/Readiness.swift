@@ -58,7 +58,8 @@ package struct Readiness: Sendable, Hashable {
         unusableSlots = Self.slotProblems(live)
         if !unusableSlots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
-            currentProblem = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
+            currentProblem = Problem(
+                text: "nobody leads", advice: "patronictl why tells what stands against each member")
             verdict = .notReady
             return
         }
@@ -194,7 +195,8 @@ extension Readiness {
     package var json: JSONObject {
         [
             "ready": verdict == .unknown ? .null : .bool(verdict == .ready),
-            "trouble": currentProblem.map(\.json) ?? .null, "silent": .array(unreachableMembers.map { .string($0.text) }),
+            "trouble": currentProblem.map(\.json) ?? .null,
+            "silent": .array(unreachableMembers.map { .string($0.text) }),
             "slots": .array(unusableSlots.map(\.json)),
             "members": .array(
                 findings.map { finding in

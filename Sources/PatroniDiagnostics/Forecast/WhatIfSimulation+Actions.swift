@@ -12,9 +12,12 @@ extension WhatIfSimulation {
             let others = Situation.otherMembers(
                 cluster: isDCSAvailable ? dcs : nil, last: me.lastClusterWithLeader, me: me.name,
                 isFailsafe: settings.isFailsafeModeEnabled)
-            return .peers(others.map { PeerStatus(name: $0.name, response: me.isConnected ? self[$0.name]?.statusResponse : nil) })
+            return .peers(
+                others.map { PeerStatus(name: $0.name, response: me.isConnected ? self[$0.name]?.statusResponse : nil) }
+            )
         case .leaderReachability(let leader, let names):
-            return .membersReachingLeader(names.filter { self[$0]?.isConnected == true && self[leader]?.isConnected == true })
+            return .membersReachingLeader(
+                names.filter { self[$0]?.isConnected == true && self[leader]?.isConnected == true })
         case .upstream: return .upstream(.upToDate)
         case .liveness: return .liveness(.noSign)
         case .failsafe(let circle, by: _): return requestFailsafeConsent(circle.keys.sorted(), index)
@@ -46,7 +49,8 @@ extension WhatIfSimulation {
     mutating func perform(_ action: Action, _ index: Int) -> StepResult {
         let reachesDCS = isDCSAvailable && members[index].isConnected
         switch action {
-        case .renewLeaderLock, .acquireLeaderLock, .takeOver, .reclaimLeaderLock: return performLockAction(action, index)
+        case .renewLeaderLock, .acquireLeaderLock, .takeOver, .reclaimLeaderLock:
+            return performLockAction(action, index)
         case .begin(let job):
             begin(job, index)
             return .done(action)
@@ -63,7 +67,8 @@ extension WhatIfSimulation {
         case .announceRole, .assumeInitialRole, .recordHistory, .resumeReplay: return .done(action)
         case .releaseLeaderLock: release(index)
         case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
-        case .createInitializeKey, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys: break
+        case .createInitializeKey, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys:
+            break
         }
         return .written(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
     }
@@ -103,7 +108,9 @@ extension WhatIfSimulation {
 
     private mutating func release(_ index: Int) {
         members[index].lease.giveUp()
-        if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name { removeLeaderLock(after: timing.minimumCycleInterval) }
+        if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name {
+            removeLeaderLock(after: timing.minimumCycleInterval)
+        }
     }
 
     // MARK: Jobs
@@ -113,7 +120,8 @@ extension WhatIfSimulation {
         members[index].jobEndTime =
             switch job {
             case .promote: now + timing.promotionTime
-            case .demote, .start, .restart, .follow, .checkDivergence: members[index].wasRunningInitially ? now + timing.stopTime : nil
+            case .demote, .start, .restart, .follow, .checkDivergence:
+                members[index].wasRunningInitially ? now + timing.stopTime : nil
             // Cloning and rewinding can take very long, so they never finish in a simulation.
             default: nil
             }
@@ -136,7 +144,8 @@ extension WhatIfSimulation {
             members[index].run(asPrimary: true, at: position, on: timeline?.next)
         case .demote(let demotion): stop(demotion, index)
         case .start(let mode):
-            let control = if case .initialized(let control) = members[index].directory { control } else { ControlData?.none }
+            let control =
+                if case .initialized(let control) = members[index].directory { control } else { ControlData?.none }
             let last = dcs.status.position ?? .zero
             members[index].run(
                 asPrimary: mode == .primary, at: max(position, last), on: timeline ?? control?.timeline)

@@ -64,7 +64,8 @@ struct WhatIfSimulation {
         now = startTime
         dcs = live.cluster
         let identifier = live.cluster.initialize.identifier
-        members = live.cluster.members.map { [startTime] in WhatIfMember($0, live.reports[$0.name], identifier, at: startTime)
+        members = live.cluster.members.map { [startTime] in
+            WhatIfMember($0, live.reports[$0.name], identifier, at: startTime)
         }
         lockExpiry = startTime + settings.ttl
         for index in members.indices where members[index].name == live.leader {
@@ -101,7 +102,8 @@ struct WhatIfSimulation {
                 members[index].renewLease(for: left, at: now, ttl: settings.ttl)
             } else if isSealing, !unanswered.contains(members[index].name), let leader = live.leader {
                 members[index].leaderMonitor.recordHeartbeat(
-                    from: leader, on: takeoverList.qualifiedVersion, at: timing == .quick ? now - Heartbeat.period : now, settings)
+                    from: leader, on: takeoverList.qualifiedVersion,
+                    at: timing == .quick ? now - Heartbeat.period : now, settings)
             }
         }
     }
@@ -111,7 +113,9 @@ struct WhatIfSimulation {
     subscript(name: MemberName?) -> WhatIfMember? { members.first { $0.name == name } }
 
     /// The primary, if its commits succeed.
-    var writablePrimary: MemberName? { primary.flatMap { self[$0]?.commitsSucceedFrom.map { $0 <= now } == true ? $0 : nil } }
+    var writablePrimary: MemberName? {
+        primary.flatMap { self[$0]?.commitsSucceedFrom.map { $0 <= now } == true ? $0 : nil }
+    }
 
     /// The leader, if its PostgreSQL is a primary or the cluster is a standby cluster.
     var primary: MemberName? {
@@ -142,7 +146,9 @@ struct WhatIfSimulation {
         var moments = members.filter { $0.connectivity != .dead }.flatMap { player in
             [player.nextCycle, player.jobEndTime, player.commitsSucceedFrom.flatMap { $0 > now ? $0 : nil }]
                 + (player.lease.currentLease == .none && player.unreachableLeader == nil
-                    ? [player.leaderMonitor.nextProbe, player.leaderMonitor.nextReachabilityChange].filter { $0.map { $0 > now } ?? false }
+                    ? [player.leaderMonitor.nextProbe, player.leaderMonitor.nextReachabilityChange].filter {
+                        $0.map { $0 > now } ?? false
+                    }
                     : [])
         }
         if !dcs.isUnlocked, isDCSAvailable { moments.append(lockExpiry) }
@@ -175,9 +181,14 @@ struct WhatIfSimulation {
 
     /// Updates whether the member can still reach the leader, for sealed failover.
     private mutating func checkLeaderHeartbeat(_ index: Int) {
-        guard let leader = members[index].leaderMonitor.leader, members[index].lease.currentLease == .none else { return }
+        guard let leader = members[index].leaderMonitor.leader, members[index].lease.currentLease == .none else {
+            return
+        }
         let isHeard = members[index].isConnected && self[leader]?.isConnected == true
-        if isHeard { return members[index].leaderMonitor.recordHeartbeat(from: leader, on: takeoverList.qualifiedVersion, at: now, settings) }
+        if isHeard {
+            return members[index].leaderMonitor.recordHeartbeat(
+                from: leader, on: takeoverList.qualifiedVersion, at: now, settings)
+        }
         if let due = members[index].leaderMonitor.nextProbe, now >= due {
             members[index].leaderMonitor.recordProbe(isServerAlive: false, at: now)
         }
@@ -185,7 +196,9 @@ struct WhatIfSimulation {
         // With a successor list, the fastest of several equal replicas takes over, so delay the others. With `/sync`,
         // the decision rules choose the replica.
         let isSlower = takeoverList.key == .successors && members[index].name != fastestMember
-        if missed != members[index].unreachableLeader { members[index].nextCycle = now + (isSlower ? .seconds(1) : .zero) }
+        if missed != members[index].unreachableLeader {
+            members[index].nextCycle = now + (isSlower ? .seconds(1) : .zero)
+        }
         members[index].unreachableLeader = missed
     }
 
@@ -240,7 +253,8 @@ struct WhatIfSimulation {
         }
         members[index].ruleState = cycle.ruleState
         publish(index)
-        members[index].nextCycle = now + max(timing.minimumCycleInterval, min(again ?? settings.loopWait, settings.loopWait))
+        members[index].nextCycle =
+            now + max(timing.minimumCycleInterval, min(again ?? settings.loopWait, settings.loopWait))
     }
 
     private mutating func recordReason(_ reason: Reason, _ cycle: DecisionCycle, _ index: Int) {
@@ -255,7 +269,8 @@ struct WhatIfSimulation {
         let version = player.seal.flatMap { $0.applies(to: dcs) ? $0.version : nil }
         for place in dcs.members.indices where dcs.members[place].name == player.name {
             if dcs.members[place].sealing != nil {
-                dcs.members[place].sealing = SealingStatus(unreachableLeader: player.leaderMonitor.unreachableLeader(at: now), sealedVersion: version)
+                dcs.members[place].sealing = SealingStatus(
+                    unreachableLeader: player.leaderMonitor.unreachableLeader(at: now), sealedVersion: version)
             }
             dcs.members[place].role = player.server.isPrimary ? .primary : .replica
             dcs.members[place].timeline = player.server.running?.timeline ?? dcs.members[place].timeline

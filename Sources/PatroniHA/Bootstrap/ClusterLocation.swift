@@ -57,7 +57,9 @@ package enum ClusterLocation: Sendable, Hashable {
     /// Determines where the cluster is, given the search results of all alternate DCS locations. A cluster at an
     /// alternate location counts as moved only if it is in maintenance mode, in which no member is promoted, and no
     /// other member still uses that location.
-    package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName) -> ClusterLocation {
+    package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName)
+        -> ClusterLocation
+    {
         var home = ClusterLocation.here
         for location in locations {
             switch location.searchResult {

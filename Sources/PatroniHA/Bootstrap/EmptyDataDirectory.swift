@@ -7,8 +7,10 @@ enum EmptyDataDirectory {
         "empty-data-directory", "The data directory is empty, unreadable or out of reach.",
         when: { $0.controlData == nil && ($0.server == .stopped || $0.observation.directory == .empty) },
         [
-            Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") { situation in
-                situation.isPaused && situation.server != .stopped ? .settled(.directoryVanished, again: .seconds(1)) : nil
+            Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") {
+                situation in
+                situation.isPaused && situation.server != .stopped
+                    ? .settled(.directoryVanished, again: .seconds(1)) : nil
             },
             Rule("vanished", "The files are gone under a running server: nothing it accepts now will survive (HA-028).")
             { situation in
@@ -16,7 +18,8 @@ enum EmptyDataDirectory {
                 let mode: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
                 return .act(.begin(.demote(mode)), because: .directoryVanished)
             },
-            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") { situation in
+            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") {
+                situation in
                 guard situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock) else { return nil }
                 return .act(.releaseLeaderLock, because: .releasedWithoutData(situation.observation.directory))
             },
@@ -24,7 +27,8 @@ enum EmptyDataDirectory {
                 situation.hasPerformed(.releaseLeaderLock)
                     ? .settled(.releasedWithoutData(situation.observation.directory), again: .seconds(1)) : nil
             },
-            Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") { situation in
+            Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") {
+                situation in
                 guard case .inaccessible(let why) = situation.observation.directory else { return nil }
                 return .settled(.directoryInaccessible(why))
             },
@@ -51,31 +55,41 @@ enum EmptyDataDirectory {
             Rule("create-without-watchdog", "Who may not lead creates no cluster: its first member leads it (HA-298).")
             {
                 situation in
-                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.observation.mayBootstrap,
+                guard situation.isUnlocked, situation.cluster?.initialize == .absent,
+                    situation.observation.mayBootstrap,
                     let why = situation.watchdogProblem
                 else { return nil }
                 return .settled(.withoutWatchdog(why), again: .seconds(1))
             },
             Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { situation in
-                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion, situation.observation.mayBootstrap
+                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion,
+                    situation.observation.mayBootstrap
                 else { return nil }
                 return .act(.createInitializeKey, because: .bootstrapping)
             },
-            Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") { situation in
-                guard let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure) else { return nil }
+            Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") {
+                situation in
+                guard let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure)
+                else { return nil }
                 return .settled(.cloneFailed(failure.reason), again: left)
             },
             Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { situation in
-                guard let leader = situation.cluster?.leaderMember, leader.name != situation.me, leader.connectionURL != nil else {
+                guard let leader = situation.cluster?.leaderMember, leader.name != situation.me,
+                    leader.connectionURL != nil
+                else {
                     return nil
                 }
                 // After a failed attempt, clone from the leader itself.
                 let source =
-                    situation.ruleState.cloneFailure == nil ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
+                    situation.ruleState.cloneFailure == nil
+                    ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
                 return .act(.begin(.clone(from: source)), because: .cloning(source))
             },
-            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") { situation in
-                guard situation.observation.mayCloneWithoutLeader, situation.cluster?.initialize != .inProgress else { return nil }
+            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") {
+                situation in
+                guard situation.observation.mayCloneWithoutLeader, situation.cluster?.initialize != .inProgress else {
+                    return nil
+                }
                 return .act(.begin(.clone(from: .noLeader)), because: .cloning(.noLeader))
             },
             Rule("wait-for-a-leader", "There will be a leader to copy from.") { situation in

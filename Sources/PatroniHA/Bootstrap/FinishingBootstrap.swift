@@ -19,7 +19,8 @@ enum FinishingBootstrap {
                 "another-cluster",
                 "Another member's data has become the cluster while we created ours: theirs counts (HA-030)."
             ) { situation in
-                guard let own = situation.systemIdentifier, let cluster = situation.cluster?.initialize.identifier, own != cluster
+                guard let own = situation.systemIdentifier, let cluster = situation.cluster?.initialize.identifier,
+                    own != cluster
                 else { return nil }
                 return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
@@ -38,25 +39,32 @@ enum FinishingBootstrap {
                 return .act(.restoreConfiguration, because: .finishingBootstrap)
             },
             Rule("lead", "The key is taken only at the very end (HA-058).") { situation in
-                guard situation.ruleState.bootstrap == .finished, !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil else {
+                guard situation.ruleState.bootstrap == .finished, !situation.holdsLeaderLock,
+                    situation.facts.lockAcquisition == nil
+                else {
                     return nil
                 }
                 return .act(.acquireLeaderLock, because: .finishingBootstrap)
             },
             Rule("unknown", "Whether the key is ours shows at the next turn.") { situation in
-                guard situation.ruleState.bootstrap == .finished, case .unknown(let failure)? = situation.facts.lockAcquisition else {
+                guard situation.ruleState.bootstrap == .finished,
+                    case .unknown(let failure)? = situation.facts.lockAcquisition
+                else {
                     return nil
                 }
                 return .settled(.raceUndecided(failure), again: .milliseconds(200))
             },
             Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
                 situation in
-                guard situation.ruleState.bootstrap == .finished, case .lostTo? = situation.facts.lockAcquisition else { return nil }
+                guard situation.ruleState.bootstrap == .finished, case .lostTo? = situation.facts.lockAcquisition else {
+                    return nil
+                }
                 return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
             },
             Rule("announce", "A primary from now on, or a standby leader.") { situation in
                 let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary
-                guard situation.ruleState.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role)) else { return nil }
+                guard situation.ruleState.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role))
+                else { return nil }
                 return .act(.assumeInitialRole(role), because: .initializedCluster)
             },
             Rule("done", "The cluster exists.") { situation in

@@ -82,7 +82,9 @@ extension Situation {
         }
         guard let response = peer.response else { return stateObstacle(for: member) ?? .unreachable }
         let tags = cluster?.member(member.name)?.tags ?? response.tags
-        if !response.isInRecovery, response.position != nil { return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover }
+        if !response.isInRecovery, response.position != nil {
+            return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover
+        }
         if let obstacle = staticObstacle(for: member.name, tags) ?? obstacle(for: peer) { return obstacle }
         return rivalObstacle(for: peer, responses ?? [])
     }
@@ -109,7 +111,9 @@ extension Situation {
         var rivals = responses.compactMap { other in
             other.name == peer.name ? nil : other.response.flatMap { response in rival(other.name, response) }
         }
-        if isEligibleForPromotion, let runningServer { rivals.append((me, runningServer.position, observation.tags.failoverPriority)) }
+        if isEligibleForPromotion, let runningServer {
+            rivals.append((me, runningServer.position, observation.tags.failoverPriority))
+        }
         if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
             return .behind(ahead.name, position.lag(behind: ahead.position))
         }
@@ -124,7 +128,9 @@ extension Situation {
 
     private func rival(_ name: MemberName, _ response: PeerResponse) -> Rival? {
         let tags = cluster?.member(name)?.tags ?? response.tags
-        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position else { return nil }
+        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position else {
+            return nil
+        }
         return (name, position, tags.failoverPriority)
     }
 }

@@ -8,7 +8,8 @@ import PatroniClusterModel
 enum FinalVotes {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
     static func mustDisconnect(_ situation: Situation) -> Bool {
-        guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true, canDisconnect(situation),
+        guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true,
+            canDisconnect(situation),
             situation.runningServer?.isStreaming == true
         else { return false }
         return isWithinGracePeriod(situation)
@@ -19,7 +20,8 @@ enum FinalVotes {
     /// because Patroni never disconnects from the former leader.
     static func isFinal(_ voter: PeerStatus, _ situation: Situation) -> Bool {
         guard voter.response?.isReceivingWAL == true, isWithinGracePeriod(situation) else { return true }
-        let member = situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
+        let member =
+            situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
         return member?.sealing == nil
     }
 

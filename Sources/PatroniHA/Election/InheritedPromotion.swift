@@ -29,6 +29,7 @@ enum InheritedPromotion {
     /// cancelled in this HA cycle, because the observation is then out of date. It is also false in maintenance mode
     /// while this member holds the leader lock, so that an operator's failover can continue.
     private static func hasUnsupervisedRequest(_ situation: Situation) -> Bool {
-        situation.observation.hasPromotionRequest == true && !situation.hasPerformed(.cancelJob) && !(situation.isPaused && situation.holdsLeaderLock)
+        situation.observation.hasPromotionRequest == true && !situation.hasPerformed(.cancelJob)
+            && !(situation.isPaused && situation.holdsLeaderLock)
     }
 }

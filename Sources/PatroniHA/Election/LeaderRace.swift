@@ -19,13 +19,15 @@ enum LeaderRace {
             "won-clear-request",
             "The operator's request has led to a new leader (HA-121); in maintenance mode it stays until the promotion is through (HA-392)."
         ) { situation in
-            guard situation.facts.lockAcquisition == .held, situation.failoverRequest != nil, !situation.hasPerformed(.clearFailoverRequest),
+            guard situation.facts.lockAcquisition == .held, situation.failoverRequest != nil,
+                !situation.hasPerformed(.clearFailoverRequest),
                 !situation.isPaused || situation.isPrimary || situation.isStandbyCluster
             else { return nil }
             return .act(.clearFailoverRequest, because: .requestFulfilled)
         },
         Rule("won-as-primary", "Already a primary: nothing to promote.") { situation in
-            situation.facts.lockAcquisition == .held && situation.isPrimary ? .settled(.acquiredAsPrimary, again: .zero) : nil
+            situation.facts.lockAcquisition == .held && situation.isPrimary
+                ? .settled(.acquiredAsPrimary, again: .zero) : nil
         },
         Rule(
             "won-standby-cluster",
@@ -44,7 +46,9 @@ enum LeaderRace {
             "undecided-primary",
             "The answer was lost, and no lease protects us any more: another member may have won (HA-041)."
         ) { situation in
-            guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused, situation.remainingLease == .zero else {
+            guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused,
+                situation.remainingLease == .zero
+            else {
                 return nil
             }
             return .act(.begin(.demote(.offline)), because: .demotedDCSUnreachable)
@@ -54,11 +58,17 @@ enum LeaderRace {
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
         Rule("lost-as-primary", "Another member leads now (HA-104).") { situation in
-            guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else { return nil }
+            guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else {
+                return nil
+            }
             return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
         },
         Rule("lost", "Another member leads now; the next turn follows (HA-104).") { situation in
-            if case .lostTo? = situation.facts.lockAcquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
+            if case .lostTo? = situation.facts.lockAcquisition {
+                .settled(.lostRace, again: .milliseconds(100))
+            } else {
+                nil
+            }
         },
     ]
 
@@ -73,14 +83,19 @@ enum LeaderRace {
             guard FinalVotes.mustDisconnect(situation) else { return nil }
             // After disconnecting, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.disconnectUpstream)
-                ? .settled(.disconnectingFromFormerLeader, again: .zero) : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
+                ? .settled(.disconnectingFromFormerLeader, again: .zero)
+                : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
-            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until, !situation.isPrimary else { return nil }
+        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
+            situation in
+            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until,
+                !situation.isPrimary
+            else { return nil }
             return .settled(.backingOff, again: until - situation.observation.now)
         },
         Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { situation in
-            guard situation.isPaused, !situation.isPrimary, situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
+            guard situation.isPaused, !situation.isPrimary,
+                situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
             else { return nil }
             return .settled(.notHealthiestWhilePaused)
         },
@@ -95,7 +110,8 @@ enum LeaderRace {
             "paused-older-primary",
             "In maintenance mode it goes on, but the key would make the past the cluster's future (HA-087)."
         ) { situation in
-            guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil else { return nil }
+            guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil
+            else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded))
         },
         Rule(
@@ -106,7 +122,8 @@ enum LeaderRace {
                 ? .settled(.primaryWithoutLockWhilePaused) : nil
         },
         Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in
-            guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil else { return nil }
+            guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil
+            else { return nil }
             let reason: Reason = situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedNotAllowed
             return .act(.begin(.demote(.immediateWithoutLock)), because: reason)
         },
@@ -137,7 +154,8 @@ enum LeaderRace {
             "primary_race_backoff: the old primary has lost the key, not us, and still writes; it may come back (HA-084)."
         ) { situation in
             let window = situation.settings.primaryRaceBackoff
-            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster, situation.failoverRequest?.candidate == nil,
+            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster,
+                situation.failoverRequest?.candidate == nil,
                 let since = situation.ruleState.unlockedSince, let before = situation.ruleState.earlierPosition
             else { return nil }
             let left = since + window - situation.observation.now
@@ -148,7 +166,8 @@ enum LeaderRace {
         Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
             situation in
             // After a restore of the DCS, `unconfirmed-after-restore` takes the place of this rule.
-            guard situation.isOutsideSync, situation.settings.synchronousMode == .on, !isManualFailoverToSelf(situation),
+            guard situation.isOutsideSync, situation.settings.synchronousMode == .on,
+                !isManualFailoverToSelf(situation),
                 situation.observation.rollback == nil
             else { return nil }
             return .settled(.notSynchronous, again: .seconds(1))
@@ -163,7 +182,8 @@ enum LeaderRace {
     /// do not match if this member's timeline is older or unknown, or has the recorded ID but was created by a
     /// different promotion.
     static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
-        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.wasLastLeader else { return nil }
+        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.wasLastLeader
+        else { return nil }
         guard let own = situation.timeline else { return (nil, recorded) }
         return own < recorded || situation.hasConflictingTimeline ? (own, recorded) : nil
     }

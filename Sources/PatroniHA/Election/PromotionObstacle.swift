@@ -50,9 +50,12 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case other(String)
 
     private enum CodingKeys: String, CodingKey {
-        case unreachable, taggedNoFailover = "notAllowed", watchdogUnusable = "watchdog", notRunning, starting, withoutData, tooFarBehind, behind, olderTimeline
-        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, paused, notChosen
-        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown", notInFailsafeMap, failsafePromise = "promised", lockOutcomeUnknown = "undecided"
+        case unreachable, taggedNoFailover = "notAllowed", watchdogUnusable = "watchdog", notRunning, starting,
+            withoutData, tooFarBehind, behind, olderTimeline
+        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, paused,
+            notChosen
+        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown",
+            notInFailsafeMap, failsafePromise = "promised", lockOutcomeUnknown = "undecided"
         case lostRace, busy, notQueried = "notAsked", other
     }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, needed }

@@ -10,7 +10,9 @@ enum RaceComparison {
             "older-timeline",
             "The recorded timeline has had a leader; a second one of its number could never be told from it (HA-097)."
         ) { situation in
-            guard let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil || situation.settings.checkTimeline else {
+            guard let (own, recorded) = LeaderRace.timelineMismatch(situation),
+                own != nil || situation.settings.checkTimeline
+            else {
                 return nil
             }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
@@ -21,7 +23,8 @@ enum RaceComparison {
         ) { situation in
             let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
             // An operator who chose this member has accepted the loss.
-            guard lag > situation.settings.maximumLagOnFailover, !RaceOnRequest.isDue(situation), !situation.wasLastLeader,
+            guard lag > situation.settings.maximumLagOnFailover, !RaceOnRequest.isDue(situation),
+                !situation.wasLastLeader,
                 !situation.isRestoredToEarlierPoint
             else { return nil }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
@@ -44,8 +47,10 @@ enum RaceComparison {
             "peer-is-ahead",
             "A reachable member has more; it will take the key when its turn comes (HA-099). While both go on receiving that may be never, so after a loop maximum_lag_on_failover decides."
         ) { situation in
-            competitors(situation).first { isAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation) }
-                .map { .settled(.peerIsAhead($0.name), again: .seconds(1)) }
+            competitors(situation).first {
+                isAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
+            }
+            .map { .settled(.peerIsAhead($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-has-priority",
@@ -54,7 +59,8 @@ enum RaceComparison {
             let ours = situation.observation.tags.failoverPriority
             let former = isSynchronous(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
             let better = competitors(situation).first {
-                $0.name != former && canJoinRace($0, situation) && $0.response?.position == situation.position && priority($0, situation) > ours
+                $0.name != former && canJoinRace($0, situation) && $0.response?.position == situation.position
+                    && priority($0, situation) > ours
                     && (!usesQuorum(situation) || isVoter($0, situation))
             }
             return better.map {
@@ -129,18 +135,22 @@ enum RaceComparison {
     /// commit. Otherwise returns nil. The quorum in `/sync` applies until a leader changes it, even if the replication
     /// mode has changed since.
     static func checkQuorum(_ situation: Situation) -> Decision? {
-        guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true else { return nil }
+        guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true
+        else { return nil }
         // If `/sync` does not list this member, its own LSN is not a vote, so one more vote is needed from the other
         // members.
         let needed = sync.quorum + (sync.contains(situation.me) ? 0 : 1)
         let votes = votes(situation)
         if votes >= needed { return nil }
-        let hasPendingVote = competitors(situation).contains { isVoter($0, situation) && !FinalVotes.isFinal($0, situation) }
+        let hasPendingVote = competitors(situation).contains {
+            isVoter($0, situation) && !FinalVotes.isFinal($0, situation)
+        }
         return .settled(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? .milliseconds(50) : .seconds(1))
     }
 
     static func usesQuorum(_ situation: Situation) -> Bool {
-        isSynchronous(situation) && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
+        isSynchronous(situation)
+            && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
     }
 
     /// Whether the peer's WAL is ahead of this member's WAL. With synchronous replication, a newer timeline is ahead
@@ -161,7 +171,8 @@ enum RaceComparison {
     /// This happens in a standby cluster, in a standby cluster that was promoted while it had no leader, and among the
     /// replicas of a primary that keeps writing after its agent died.
     private static func isCatchingUp(_ situation: Situation, with peer: PeerStatus) -> Bool {
-        let isFed = isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !isSynchronous(situation)
+        let isFed =
+            isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !isSynchronous(situation)
         guard isFed, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
             !situation.isWithin(situation.settings.loopWait, of: situation.ruleState.unlockedSince)
         else { return false }

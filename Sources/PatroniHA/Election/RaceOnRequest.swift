@@ -10,7 +10,8 @@ enum RaceOnRequest {
             "candidate-needs-votes",
             "With quorum commit a switchover may not lose anything, even if the old leader died on the way (HA-102); a manual failover may (HA-196)."
         ) { situation in
-            guard isDue(situation), situation.failoverRequest?.candidate == situation.me, situation.failoverRequest?.isSwitchover == true,
+            guard isDue(situation), situation.failoverRequest?.candidate == situation.me,
+                situation.failoverRequest?.isSwitchover == true,
                 RaceComparison.usesQuorum(situation)
             else { return nil }
             if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
@@ -20,7 +21,8 @@ enum RaceOnRequest {
             "candidate-is-behind",
             "The leader died before it looked at its candidate: a switchover may not fork history, a manual failover may (HA-097)."
         ) { situation in
-            guard isDue(situation), situation.failoverRequest?.candidate == situation.me, situation.failoverRequest?.isSwitchover == true,
+            guard isDue(situation), situation.failoverRequest?.candidate == situation.me,
+                situation.failoverRequest?.isSwitchover == true,
                 let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
             else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
@@ -36,7 +38,8 @@ enum RaceOnRequest {
             "yield-to-the-candidate",
             "The operator chose another member, and it is able (HA-116); if not, all others race (HA-117)."
         ) { situation in
-            guard isDue(situation), let candidate = situation.failoverRequest?.candidate, isWithinGracePeriod(situation),
+            guard isDue(situation), let candidate = situation.failoverRequest?.candidate,
+                isWithinGracePeriod(situation),
                 let peer = situation.facts.peers?.first(where: { $0.name == candidate }), canBePromoted(peer, situation)
             else { return nil }
             return .settled(.yieldingTo(candidate), again: .milliseconds(500))
@@ -46,8 +49,11 @@ enum RaceOnRequest {
             "A leader that was told to let go takes the key back only if no other member can (HA-118)."
         ) {
             situation in
-            guard isDue(situation), situation.failoverRequest?.leader == situation.me, isWithinGracePeriod(situation) else { return nil }
-            guard let peers = situation.facts.peers else { return situation.otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
+            guard isDue(situation), situation.failoverRequest?.leader == situation.me, isWithinGracePeriod(situation)
+            else { return nil }
+            guard let peers = situation.facts.peers else {
+                return situation.otherMembers.isEmpty ? nil : .fetch(.statusOfPeers)
+            }
             let able = peers.first { peer in
                 peer.name != situation.failoverRequest?.candidate && situation.cluster?.member(peer.name) != nil
                     && situation.obstacle(for: peer) == nil

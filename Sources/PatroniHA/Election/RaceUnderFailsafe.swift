@@ -36,7 +36,8 @@ enum RaceUnderFailsafe {
             }
             if possiblePrimaries.isEmpty { return nil }
             let end = started + situation.settings.ttl
-            return .settled(.mayHaveFailsafePromise(possiblePrimaries), again: min(end - situation.observation.now, .seconds(1)))
+            return .settled(
+                .mayHaveFailsafePromise(possiblePrimaries), again: min(end - situation.observation.now, .seconds(1)))
         },
     ]
 }

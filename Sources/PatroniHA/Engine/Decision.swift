@@ -38,7 +38,9 @@ package enum FactRequest: Sendable, Hashable, Codable {
     /// Check once more whether this member's unresponsive primary is still alive.
     case liveness
 
-    private enum CodingKeys: String, CodingKey { case statusOfPeers, failsafe, upstream, leaderReachability = "whoHears", liveness }
+    private enum CodingKeys: String, CodingKey {
+        case statusOfPeers, failsafe, upstream, leaderReachability = "whoHears", liveness
+    }
     private enum FailsafeCodingKeys: String, CodingKey { case _0, by }
 }
 
@@ -83,8 +85,10 @@ package enum Action: Sendable, Hashable, Codable {
     case cancelJob
 
     private enum CodingKeys: String, CodingKey {
-        case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock = "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitialize
-        case cancelInitialize, restoreConfiguration, recordHistory, announceRole = "announce", assumeInitialRole = "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
+        case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock =
+            "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitialize
+        case cancelInitialize, restoreConfiguration, recordHistory, announceRole = "announce", assumeInitialRole =
+            "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
         case takeOver, reclaimLeaderLock = "reclaimLeaderKey", repairRestoredKeys, begin, cancelJob
     }
 }

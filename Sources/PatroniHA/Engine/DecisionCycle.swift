@@ -61,7 +61,8 @@ package enum StepResult: Sendable, Hashable, Codable {
     case ended(Action, JobOutcome)
 
     private enum CodingKeys: String, CodingKey {
-        case peers, membersReachingLeader = "hearing", upstream, liveness, failsafe, leaderLock = "leaderKey", written, done, ended
+        case peers, membersReachingLeader = "hearing", upstream, liveness, failsafe, leaderLock = "leaderKey", written,
+            done, ended
     }
 }
 
@@ -91,7 +92,9 @@ package struct DecisionCycle: Sendable, Hashable {
     /// this to remove rules.
     package mutating func next(_ tables: [RuleTable]) -> RuleVerdict {
         stepCount += 1
-        if stepCount > Self.maximumSteps { return RuleVerdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps") }
+        if stepCount > Self.maximumSteps {
+            return RuleVerdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps")
+        }
         let verdict =
             Rules.verdict(Situation(observation, ruleState, facts), tables)
             ?? RuleVerdict(decision: .settled(.followingNobody), rule: "turn/nothing-applies")

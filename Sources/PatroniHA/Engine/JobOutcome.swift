@@ -13,7 +13,9 @@ package enum OwnTimelineState: Sendable, Hashable, Codable {
     case inheritedUnknown
     case inherited(Timeline)
 
-    private enum CodingKeys: String, CodingKey { case pending = "awaited", created = "begun", inheritedUnknown = "left", inherited = "found" }
+    private enum CodingKeys: String, CodingKey {
+        case pending = "awaited", created = "begun", inheritedUnknown = "left", inherited = "found"
+    }
 }
 
 /// Whether this member's WAL is part of the leader's history (HA-233).
@@ -30,7 +32,9 @@ package enum Divergence: Sendable, Hashable, Codable {
     /// must be reinitialized, because streaming would mix the two timelines and pg_rewind detects no difference.
     case needsReinit(String)
 
-    private enum CodingKeys: String, CodingKey { case unchecked, none, diverged, unknown, rewindFailed, needsReinit = "needsCopy" }
+    private enum CodingKeys: String, CodingKey {
+        case unchecked, none, diverged, unknown, rewindFailed, needsReinit = "needsCopy"
+    }
 }
 
 /// The progress of this member's attempt to bootstrap the cluster.

@@ -46,8 +46,10 @@ package struct Observation: Sendable, Hashable, Codable {
     package var suspendedSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, directory, server, timelineOrigin = "ownBeginning", job
-        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamingObstacle = "streamObstacle", watchdogProblem, isShuttingDown
+        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, directory, server,
+            timelineOrigin = "ownBeginning", job
+        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamingObstacle = "streamObstacle",
+            watchdogProblem, isShuttingDown
         case failsafe, sealing, nameConflict, rollback, hasPromotionRequest, suspendedSince
     }
 

@@ -207,7 +207,8 @@ extension Reason {
         case .bootstrapping: "trying to bootstrap a new cluster"
         case .bootstrappingStandbyLeader: "trying to bootstrap a new standby leader"
         case .lostInitializeRace: "failed to acquire initialize lock"
-        case .initializeKeyOutcomeUnknown(let failure): "the store did not say whether the initialize key is ours: \(failure)"
+        case .initializeKeyOutcomeUnknown(let failure):
+            "the store did not say whether the initialize key is ours: \(failure)"
         case .waitingForLeaderToBootstrap: "waiting for leader to bootstrap"
         case .waitingForStandbyLeaderToBootstrap: "waiting for standby_leader to bootstrap"
         case .cloning(.leader(let name)): "trying to bootstrap from leader '\(name)'"

@@ -191,34 +191,50 @@ package enum Reason: Sendable, Hashable, Codable {
     case tooManySteps
 
     private enum CodingKeys: String, CodingKey {
-        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following, notStreaming, followingNobody
+        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following,
+            notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
         case standbyLeaderByAcquiring, standbyLeaderByHolding, noLongerStandbyLeader, promotedByAcquiring
-        case promotedByHolding, acquiredAsPrimary, renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion, recheckingAfterCancel = "lookingAgain"
+        case promotedByHolding, acquiredAsPrimary, renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion,
+            recheckingAfterCancel = "lookingAgain"
         case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForSuccessor
-        case comparing, waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown, reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
+        case comparing, waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown,
+            reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
         case copyingSlots, notAllowedToLead, withoutWatchdog, releasedWithoutWatchdog, olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOff, healthiest, lostRace
-        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise = "mayHavePromised", boundByFailsafePromise = "promisedToWait"
-        case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachable = "leaderHeard", sealed, disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
-        case enoughSeals, mostAdvancedSuccessor, alreadyLeaderInSyncKey = "leadsInSync", promotedBySeals, unreachable = "unheard", replaced, demotedWithoutLock = "demotedWithoutKey"
+        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
+            "mayHavePromised", boundByFailsafePromise = "promisedToWait"
+        case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachable = "leaderHeard", sealed,
+            disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
+        case enoughSeals, mostAdvancedSuccessor, alreadyLeaderInSyncKey = "leadsInSync", promotedBySeals, unreachable =
+            "unheard", replaced, demotedWithoutLock = "demotedWithoutKey"
         case demotedByLosingRace, demotedByFailedUpdate, demotedNotHealthiest, demotedNotAllowed, demotedWithoutWatchdog
-        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone, continuingWhilePaused
-        case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent", dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
-        case releasedNotPrimary, startingPrimary, startingWithLock = "startingWithKey", startingAsSecondary, startingAsStandbyLeader
+        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone,
+            continuingWhilePaused
+        case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent",
+            dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
+        case releasedNotPrimary, startingPrimary, startingWithLock = "startingWithKey", startingAsSecondary,
+            startingAsStandbyLeader
         case followingRemoteMember, startedReadOnly, releasedAfterFailedStart, startFailed, stoppedToFailOver
-        case stoppedAfterStartTimeout = "stoppedStartTimeout", promotionStalled = "promotionStandsStill", inheritedPromotion, suspendedTooLong, stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
-        case stillStarting, startTimedOutWithoutFailoverCandidate = "startTimeoutNoFailover", starting, notRunningWhilePaused, releasedNotRunning
-        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsive, rewinding, rewindFailed, needsReinit = "needsCopy", rewindPostponed
-        case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeKeyOutcomeUnknown = "initializeUnknown"
+        case stoppedAfterStartTimeout = "stoppedStartTimeout", promotionStalled = "promotionStandsStill",
+            inheritedPromotion, suspendedTooLong, stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
+        case stillStarting, startTimedOutWithoutFailoverCandidate = "startTimeoutNoFailover", starting,
+            notRunningWhilePaused, releasedNotRunning
+        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsive, rewinding, rewindFailed, needsReinit =
+            "needsCopy", rewindPostponed
+        case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeKeyOutcomeUnknown =
+            "initializeUnknown"
         case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, emptyWhilePaused
         case releasedEmptyDirectory, releasedInaccessibleDirectory, releasedUnreadableDirectory, directoryVanished
         case directoryInaccessible, directoryUnreadable, initializedCluster, bootstrapFailed, finishingBootstrap
-        case foreignSystemIdentifier, releasedOnSystemIdentifierMismatch = "releasedForeignIdentifier", systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutCluster, nameIsTaken
-        case writingInitializeKey = "writingInitialize", upgrading, hasOldDatabase, cloningUpgradedLeader = "copyingUpgraded", restoringConfiguration, recordingHistory
+        case foreignSystemIdentifier, releasedOnSystemIdentifierMismatch = "releasedForeignIdentifier",
+            systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutCluster, nameIsTaken
+        case writingInitializeKey = "writingInitialize", upgrading, hasOldDatabase, cloningUpgradedLeader =
+            "copyingUpgraded", restoringConfiguration, recordingHistory
         case lockHeldByOtherAgent, releasedUnverifiedLock, otherAgentInFailsafe, waitingInEmptyDCS, reclaimingLock
         case repairingRestoredKeys, releasedRestoredLock, waitingAfterRestore, unconfirmedAfterRestore, awaitingSchedule
-        case demotingOnRequest, requestLeaderMismatch = "requestNotForUs", requestTargetsSelf = "requestToOurselves", requestNeedsCandidate, requestStale
+        case demotingOnRequest, requestLeaderMismatch = "requestNotForUs", requestTargetsSelf = "requestToOurselves",
+            requestNeedsCandidate, requestStale
         case noHealthyCandidate, requestFulfilled, tooManySteps
     }
     private enum LoginRefusedCodingKeys: String, CodingKey { case leader, _1 }
@@ -265,7 +281,8 @@ extension Reason {
             .waitingInEmptyDCS:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderUnreachable, .leaderReachable, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .unreachable, .replaced,
+        case .leaderUnreachable, .leaderReachable, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .unreachable,
+            .replaced,
             .mostAdvancedSuccessor:
             true
         case .stoppedToFailOver, .stoppedAfterStartTimeout, .promotionStalled, .stoppedAfterLockLostDuringStart,

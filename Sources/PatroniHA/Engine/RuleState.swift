@@ -65,8 +65,10 @@ package struct RuleState: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
-        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed = "streamed", cloneFailure, unlockedSince, configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
-        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", earlierPosition, positionSample, ownTimeline, unstartedClone = "unfinishedCopy", slotsCopiedAt
+        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed =
+            "streamed", cloneFailure, unlockedSince, configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
+        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", earlierPosition, positionSample, ownTimeline,
+            unstartedClone = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
     }
 
@@ -117,7 +119,9 @@ extension RuleState {
         recordReplay(observation)
         if observation.lease != .none { hasHeldLease = true }
         if observation.server != .stopped { hasSeenPostmaster = true }
-        if observation.server == .stopped || observation.server.isPrimary || observation.settings.isPaused || observation.settings.isStandbyCluster {
+        if observation.server == .stopped || observation.server.isPrimary || observation.settings.isPaused
+            || observation.settings.isStandbyCluster
+        {
             mayInheritPromotion = false
         }
         switch observation.server {
@@ -160,7 +164,9 @@ extension RuleState {
         // If PostgreSQL is unresponsive, keep the last known LSN. It might still be replaying WAL, but its current LSN
         // is unknown.
         let position = observation.server.running?.standby?.replayed ?? replayProgress?.position
-        if replayProgress == nil || replayProgress?.position != position { replayProgress = ReplayProgress(position: position, since: observation.now) }
+        if replayProgress == nil || replayProgress?.position != position {
+            replayProgress = ReplayProgress(position: position, since: observation.now)
+        }
     }
 
     private mutating func samplePosition(_ position: LSN, _ observation: Observation) {
@@ -185,7 +191,8 @@ extension RuleState {
     private mutating func recordControlData(_ observation: Observation) {
         // If a promotion was pending and `pg_control` shows a primary, the promotion completed while the agent was
         // frozen, and the fencer then terminated PostgreSQL.
-        if ownTimeline == .pending, observation.server == .stopped, case .initialized(let control) = observation.directory,
+        if ownTimeline == .pending, observation.server == .stopped,
+            case .initialized(let control) = observation.directory,
             control.state.wasPrimary
         {
             ownTimeline = .inheritedUnknown
@@ -206,7 +213,8 @@ extension RuleState {
     private mutating func recordOwnTimeline(_ server: RunningServer) {
         switch ownTimeline {
         case .pending where server.isPrimary: ownTimeline = server.timeline.map(OwnTimelineState.created)
-        case .inheritedUnknown: ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.inherited) : nil
+        case .inheritedUnknown:
+            ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.inherited) : nil
         default: break
         }
     }
@@ -221,7 +229,8 @@ extension RuleState {
     }
 
     private mutating func recordOwnLock(in cluster: Cluster, _ observation: Observation) {
-        if cluster.leaderName != observation.me || observation.server.isPrimary || observation.settings.isStandbyCluster {
+        if cluster.leaderName != observation.me || observation.server.isPrimary || observation.settings.isStandbyCluster
+        {
             isLockUnverified = nil
         } else if !observation.lease.isValid(at: observation.now), bootstrap == .inactive {
             isLockUnverified = true
@@ -328,7 +337,8 @@ extension RuleState {
     /// Returns the last row of the cluster's history if this member's timeline has the same ID as the recorded timeline
     /// but is a different timeline. That is the case if this member's history file has another switchpoint, or if this
     /// member created its timeline independently of the recorded promotion.
-    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, timelineOrigin: TimelineHistory.Row?) -> TimelineHistory.Row?
+    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, timelineOrigin: TimelineHistory.Row?)
+        -> TimelineHistory.Row?
     {
         guard let row = cluster?.history?.rows.last else { return nil }
         if let own = timelineOrigin, own.timeline == row.timeline, own.switchpoint != row.switchpoint {

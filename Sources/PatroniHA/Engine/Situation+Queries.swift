@@ -23,7 +23,9 @@ extension Situation {
     package var holdsLeaderLock: Bool { leader == me }
     package var failoverRequest: FailoverRequest? { cluster?.failover }
 
-    package var controlData: ControlData? { if case .initialized(let control) = observation.directory { control } else { nil } }
+    package var controlData: ControlData? {
+        if case .initialized(let control) = observation.directory { control } else { nil }
+    }
     package var systemIdentifier: SystemIdentifier? { controlData?.systemIdentifier }
     package var timeline: Timeline? { runningServer?.timeline ?? controlData?.timeline }
     package var position: LSN { runningServer?.position ?? .zero }
@@ -32,7 +34,8 @@ extension Situation {
     /// different promotion.
     package var hasConflictingTimeline: Bool {
         timeline != nil
-            && ruleState.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?.timeline.next == timeline
+            && ruleState.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?
+                .timeline.next == timeline
     }
 
     /// Whether PostgreSQL accepts writes or could do so at any time, because it is a running, starting or unresponsive
@@ -72,7 +75,9 @@ extension Situation {
 
     /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
     package var isBehindHistory: Bool {
-        guard !wasLastLeader, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else { return false }
+        guard !wasLastLeader, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else {
+            return false
+        }
         return own < recorded
     }
 
@@ -117,7 +122,8 @@ extension Situation {
             isFailsafe: settings.isFailsafeModeEnabled)
     }
 
-    package static func otherMembers(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false) -> [Member]
+    package static func otherMembers(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false)
+        -> [Member]
     {
         var known: [MemberName: Member] = [:]
         // In failsafe mode, include every member listed in `/failsafe`, even if it has no member key (HA-092).

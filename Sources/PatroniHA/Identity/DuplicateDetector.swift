@@ -78,7 +78,9 @@ package struct DuplicateDetector: Sendable, Hashable {
         guard countOverwrite(by: key.instance, at: now, ttl: ttl) else { return }
         otherAgent = lastOverwrite
         let isOnlyLeader = claimsLock && key.role != .primary
-        if isLockHeldFromOtherOrigin || !isOnlyLeader && key.instance?.precedes(ownInstance) != false { conflict = .duplicate }
+        if isLockHeldFromOtherOrigin || !isOnlyLeader && key.instance?.precedes(ownInstance) != false {
+            conflict = .duplicate
+        }
     }
 
     private func isOfOtherOrigin(_ key: Member?, _ cluster: Cluster) -> Bool {
@@ -116,7 +118,9 @@ package struct DuplicateDetector: Sendable, Hashable {
 
     /// Resets the detection after a DCS rollback, because a restored member key or leader lock is not a write by
     /// another agent.
-    package mutating func recordRollback() { (hasWrittenSinceOverwrite, lastOverwrite, wasLockElsewhere) = (false, nil, false) }
+    package mutating func recordRollback() {
+        (hasWrittenSinceOverwrite, lastOverwrite, wasLockElsewhere) = (false, nil, false)
+    }
 }
 
 extension Member {

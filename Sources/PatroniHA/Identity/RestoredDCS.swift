@@ -13,18 +13,23 @@ enum RestoredDCS {
                 "reclaim",
                 "No other member is promoted while this leader's lease is valid, so the restored lock is out of date."
             ) { situation in
-                guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil, situation.remainingLease > .zero || situation.isPrimary,
-                    situation.observation.rollback?.allowsReclaim(from: situation.leader, at: situation.observation.now) == true
+                guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil,
+                    situation.remainingLease > .zero || situation.isPrimary,
+                    situation.observation.rollback?.allowsReclaim(from: situation.leader, at: situation.observation.now)
+                        == true
                 else { return nil }
                 return .act(.reclaimLeaderLock, because: .reclaimingLock)
             },
             Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { situation in
                 let leads = situation.facts.lockRenewal == .held && situation.ruleState.isLockUnverified != true
-                guard leads || situation.facts.lockAcquisition == .held, !situation.hasPerformed(.repairRestoredKeys) else { return nil }
+                guard leads || situation.facts.lockAcquisition == .held, !situation.hasPerformed(.repairRestoredKeys)
+                else { return nil }
                 return .act(.repairRestoredKeys, because: .repairingRestoredKeys)
             },
-            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") { situation in
-                let mightPromote = situation.hasPerformed(.repairRestoredKeys) && !situation.isPrimary && situation.job == nil
+            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") {
+                situation in
+                let mightPromote =
+                    situation.hasPerformed(.repairRestoredKeys) && !situation.isPrimary && situation.job == nil
                 guard situation.hasPerformed(.reclaimLeaderLock) || mightPromote else { return nil }
                 return .settled(.repairingRestoredKeys, again: .milliseconds(100))
             },
@@ -37,12 +42,15 @@ enum RestoredDCS {
             "empty-dcs",
             "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
         ) { situation in
-            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil, situation.ruleState.ownTimeline == nil,
-                !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation), let since = situation.ruleState.unlockedSince,
+            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil,
+                situation.ruleState.ownTimeline == nil,
+                !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation),
+                let since = situation.ruleState.unlockedSince,
                 situation.isWithin(situation.settings.ttl, of: since)
             else { return nil }
             return .settled(
-                .waitingInEmptyDCS(left: since + situation.settings.ttl - situation.observation.now), again: .seconds(1))
+                .waitingInEmptyDCS(left: since + situation.settings.ttl - situation.observation.now), again: .seconds(1)
+            )
         },
         afterRollback(
             "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
@@ -90,7 +98,9 @@ enum RestoredDCS {
         _ name: String, _ sentence: String, decide: @escaping @Sendable (Situation, DCSRollback) -> Decision?
     ) -> Rule {
         Rule(name, sentence) { situation in
-            guard let rollback = situation.observation.rollback, !LeaderRace.isManualFailoverToSelf(situation) else { return nil }
+            guard let rollback = situation.observation.rollback, !LeaderRace.isManualFailoverToSelf(situation) else {
+                return nil
+            }
             return decide(situation, rollback)
         }
     }

@@ -17,10 +17,13 @@ enum SystemIdentifierCheck {
                     : .act(.releaseLeaderLock, because: .releasedOnSystemIdentifierMismatch)
             },
             Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { situation in
-                guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else { return nil }
+                guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else {
+                    return nil
+                }
                 return .settled(.systemIdentifierChangedWhilePaused(own: own, cluster: cluster))
             },
-            Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") { situation in
+            Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") {
+                situation in
                 guard let (own, cluster) = mismatch(situation), !situation.isPaused else { return nil }
                 return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
@@ -28,7 +31,8 @@ enum SystemIdentifierCheck {
                 "replica-without-cluster",
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
             ) { situation in
-                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, situation.runningServer?.standby != nil,
+                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent,
+                    situation.runningServer?.standby != nil,
                     // Skip this rule if this agent started the replica itself, because that server might have been a
                     // primary before.
                     situation.ruleState.configuredUpstream == nil,
@@ -36,8 +40,10 @@ enum SystemIdentifierCheck {
                 else { return nil }
                 return .withdraw(.replicaWithoutCluster)
             },
-            Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") { situation in
-                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent, let own = situation.systemIdentifier,
+            Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") {
+                situation in
+                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent,
+                    let own = situation.systemIdentifier,
                     !situation.hasPerformed(.writeInitialize(own))
                 else { return nil }
                 return .act(.writeInitialize(own), because: .writingInitializeKey)
@@ -45,7 +51,8 @@ enum SystemIdentifierCheck {
         ])
 
     private static func mismatch(_ situation: Situation) -> (own: SystemIdentifier, cluster: SystemIdentifier)? {
-        guard let own = situation.systemIdentifier, let cluster = situation.cluster?.systemIdentifier, own != cluster else {
+        guard let own = situation.systemIdentifier, let cluster = situation.cluster?.systemIdentifier, own != cluster
+        else {
             return nil
         }
         return (own, cluster)

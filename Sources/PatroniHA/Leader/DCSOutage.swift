@@ -11,7 +11,8 @@ enum DCSOutage {
                 "paused",
                 "In maintenance mode no primary is stopped, store or no store (HA-416); only a promotion still needs its lease."
             ) { situation in
-                guard situation.isPaused, !situation.hasUnfinishedPromotion, case .unreachable(let failure) = situation.observation.dcs
+                guard situation.isPaused, !situation.hasUnfinishedPromotion,
+                    case .unreachable(let failure) = situation.observation.dcs
                 else { return nil }
                 return .settled(.dcsUnreachable(failure))
             },
@@ -32,28 +33,33 @@ enum DCSOutage {
                 guard risksSplitBrain(situation), situation.job != nil else { return nil }
                 return .act(.cancelJob, because: .demotedDCSUnreachable)
             },
-            Rule("lease-ends", "From here on another member may take over: stop accepting writes (HA-041).") { situation in
+            Rule("lease-ends", "From here on another member may take over: stop accepting writes (HA-041).") {
+                situation in
                 risksSplitBrain(situation) ? .act(.begin(.demote(.offline)), because: .demotedDCSUnreachable) : nil
             },
             Rule(
                 "demoted",
                 "A demoted primary still serves readers while the members wait for the store (HA-140), and so does a server that an agent finds stopped when it begins."
             ) { situation in
-                guard situation.server == .stopped, situation.ruleState.role == .demoted || isFoundStopped(situation), situation.job == nil,
-                    situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil, situation.controlData != nil
+                guard situation.server == .stopped, situation.ruleState.role == .demoted || isFoundStopped(situation),
+                    situation.job == nil,
+                    situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil,
+                    situation.controlData != nil
                 else { return nil }
                 return .act(.begin(.start(.standby(.nobody))), because: .startedReadOnly)
             },
             Rule("wait", "Without the store a standby stays what it is (HA-042).") { situation in
                 guard case .unreachable(let failure) = situation.observation.dcs else { return nil }
-                return .settled(.dcsUnreachable(failure), again: situation.hasPerformed(.cancelJob) ? .zero : .seconds(1))
+                return .settled(
+                    .dcsUnreachable(failure), again: situation.hasPerformed(.cancelJob) ? .zero : .seconds(1))
             },
         ])
 
     /// Whether PostgreSQL was already stopped when this agent started, for example after an upgrade or a power failure.
     /// In that case the rules start PostgreSQL read-only.
     private static func isFoundStopped(_ situation: Situation) -> Bool {
-        situation.ruleState.hasSeenPostmaster != true && situation.remainingLease == .zero && situation.ruleState.bootstrap == .inactive
+        situation.ruleState.hasSeenPostmaster != true && situation.remainingLease == .zero
+            && situation.ruleState.bootstrap == .inactive
     }
 
     /// Whether PostgreSQL accepts writes or is about to. A cluster that is being bootstrapped is exempt, because no

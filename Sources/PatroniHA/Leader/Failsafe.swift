@@ -31,10 +31,13 @@ enum Failsafe {
         [
             Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
                 situation in
-                guard let responses = situation.facts.failsafeResponses, responses.areUnanimous, situation.remainingLease > situation.safetyMargin else {
+                guard let responses = situation.facts.failsafeResponses, responses.areUnanimous,
+                    situation.remainingLease > situation.safetyMargin
+                else {
                     return nil
                 }
-                return .settled(.continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.safetyMargin))
+                return .settled(
+                    .continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.safetyMargin))
             },
             Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
                 guard situation.facts.failsafeResponses == nil, let circle = situation.observation.failsafe.peers,
@@ -46,7 +49,9 @@ enum Failsafe {
                 "not-yet",
                 "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
             ) { situation in
-                guard let responses = situation.facts.failsafeResponses, situation.remainingLease > situation.safetyMargin else { return nil }
+                guard let responses = situation.facts.failsafeResponses,
+                    situation.remainingLease > situation.safetyMargin
+                else { return nil }
                 return .settled(
                     .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
                     again: min(.milliseconds(500), situation.remainingLease - situation.safetyMargin))
@@ -54,8 +59,10 @@ enum Failsafe {
         ])
 
     private static func applies(_ situation: Situation) -> Bool {
-        guard situation.settings.isFailsafeModeEnabled, !situation.isPaused, situation.observation.failsafe.peers != nil,
-            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable, situation.job?.isDemotion != true
+        guard situation.settings.isFailsafeModeEnabled, !situation.isPaused,
+            situation.observation.failsafe.peers != nil,
+            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable,
+            situation.job?.isDemotion != true
         else { return false }
         return isLockStateUnknown(situation)
     }

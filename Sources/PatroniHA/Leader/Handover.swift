@@ -64,7 +64,9 @@ package struct Handover: Sendable, Hashable {
     /// exactly that LSN lacks the checkpoint record, so the old primary would need a rewind afterwards. Patroni, in
     /// contrast, accepts such a candidate.
     private func hasAllWAL(_ peer: PeerStatus) -> Bool {
-        guard let response = peer.response, response.isInRecovery, let position = response.position else { return false }
+        guard let response = peer.response, response.isInRecovery, let position = response.position else {
+            return false
+        }
         let candidacy = Candidacy(cluster, settings)
         return candidacy.permanentObstacle(for: peer) == nil && candidacy.obstacle(on: response.timeline) == nil
             && position > checkpoint.location

@@ -6,7 +6,9 @@ import PatroniSupport
 enum HoldingTheLock {
     static let table = RuleTable(
         "holding-the-lock", "We hold the key, and PostgreSQL answers.",
-        when: { !$0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held },
+        when: {
+            !$0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held
+        },
         [
             Rule(
                 "primary-without-watchdog",
@@ -47,27 +49,34 @@ enum HoldingTheLock {
                     : .act(.releaseLeaderLock, because: .releasedWithoutWatchdog(why))
             },
             Rule("backing-off", "Our promotion was just called off: another member shall try (HA-128).") { situation in
-                guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else { return nil }
+                guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
+                    return nil
+                }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .settled(.backingOff) : .act(.releaseLeaderLock, because: .backingOff)
             },
             Rule(
                 "promised", "We have let another primary go on without the store: until that ends, two would write."
             ) { situation in
-                guard let promised = situation.promisedLeader, let until = situation.observation.failsafe.promise?.until else {
+                guard let promised = situation.promisedLeader, let until = situation.observation.failsafe.promise?.until
+                else {
                     return nil
                 }
-                return .settled(.boundByFailsafePromise(promised), again: min(.seconds(1), until - situation.observation.now))
+                return .settled(
+                    .boundByFailsafePromise(promised), again: min(.seconds(1), until - situation.observation.now))
             },
             Rule(
                 "older-timeline", "Another member led a newer timeline: promoting this one would fork history (HA-097)."
             ) {
                 situation in
-                guard situation.failoverRequest?.candidate != situation.me, let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil else {
+                guard situation.failoverRequest?.candidate != situation.me,
+                    let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
+                else {
                     return nil
                 }
                 let reason = Reason.olderTimeline(own: own, recorded: recorded)
-                return situation.hasPerformed(.releaseLeaderLock) ? .settled(reason) : .act(.releaseLeaderLock, because: reason)
+                return situation.hasPerformed(.releaseLeaderLock)
+                    ? .settled(reason) : .act(.releaseLeaderLock, because: reason)
             },
             Rule("promote", "The key says that this member is to be the primary (HA-126).") { _ in
                 .act(.begin(.promote), because: .promotedByHolding)

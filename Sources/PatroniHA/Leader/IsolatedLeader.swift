@@ -30,7 +30,8 @@ enum IsolatedLeader {
                 "give-way-without-sync",
                 "No member reaches this primary, so clients hardly do; and one may lead that lacks no more than maximum_lag_on_failover."
             ) { situation in
-                guard situation.settings.takeoverKey == .successors, situation.isPrimary, isIsolated(situation), let cluster = situation.cluster
+                guard situation.settings.takeoverKey == .successors, situation.isPrimary, isIsolated(situation),
+                    let cluster = situation.cluster
                 else { return nil }
                 let others = cluster.members.filter { $0.name != situation.me }
                 guard others.allSatisfy({ $0.sealing?.unreachableLeader == situation.me }),
@@ -40,14 +41,17 @@ enum IsolatedLeader {
             },
         ])
 
-    private static func isIsolated(_ situation: Situation) -> Bool { situation.mayBeWritable && !situation.observation.sealing.isReachableByAnyMember }
+    private static func isIsolated(_ situation: Situation) -> Bool {
+        situation.mayBeWritable && !situation.observation.sealing.isReachableByAnyMember
+    }
 
     /// Returns the member that has replaced this leader. With asynchronous replication the fencer might already have
     /// terminated PostgreSQL, but the leader lock must still be released.
     private static func successor(_ situation: Situation) -> MemberName? {
         guard let cluster = situation.cluster else { return nil }
         if situation.ruleState.role == .primary,
-            let name = situation.observation.sealing.successor ?? cluster.successor(of: situation.me, in: cluster.successors)
+            let name = situation.observation.sealing.successor
+                ?? cluster.successor(of: situation.me, in: cluster.successors)
         {
             return name
         }
@@ -55,16 +59,19 @@ enum IsolatedLeader {
         // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is off now.
         // The primary stays suspended while `/sync` names another leader, and cannot rewrite the key in that state, so
         // it would otherwise stay suspended forever.
-        if situation.observation.sealing.isReplaced, !situation.settings.isSynchronous || situation.runningServer == nil,
+        if situation.observation.sealing.isReplaced,
+            !situation.settings.isSynchronous || situation.runningServer == nil,
             let name = cluster.sync.leader, !name.matches(situation.me)
         {
             return name
         }
-        return situation.settings.isSynchronous ? cluster.successor(of: situation.me, in: TakeoverList(cluster.sync)) : nil
+        return situation.settings.isSynchronous
+            ? cluster.successor(of: situation.me, in: TakeoverList(cluster.sync)) : nil
     }
 
     private static func canBeSuccessor(_ member: Member, _ situation: Situation) -> Bool {
-        guard member.isEligibleForPromotion, member.timeline == situation.timeline, let position = member.position else { return false }
+        guard member.isEligibleForPromotion, member.timeline == situation.timeline, let position = member.position
+        else { return false }
         return position.lag(behind: situation.position) <= situation.settings.maximumLagOnFailover
     }
 }

@@ -10,7 +10,8 @@ enum LeaderLockRenewal {
             Rule("just-let-go", "What we have just given away may still look like ours in an old picture of the store.")
             {
                 situation in
-                guard situation.facts.lockRenewal == nil, situation.ruleState.role == .demoted, situation.remainingLease == .zero, situation.job == nil,
+                guard situation.facts.lockRenewal == nil, situation.ruleState.role == .demoted,
+                    situation.remainingLease == .zero, situation.job == nil,
                     situation.server == .stopped,
                     situation.isWithin(.seconds(2), of: situation.ruleState.stoppedSince)
                 else { return nil }
@@ -23,16 +24,21 @@ enum LeaderLockRenewal {
                 "silent-but-valid", "A lost answer is not a lost key; until the lease ends no other member can have it."
             ) {
                 situation in
-                guard case .unknown(let failure)? = situation.facts.lockRenewal, situation.remainingLease > situation.safetyMargin else {
+                guard case .unknown(let failure)? = situation.facts.lockRenewal,
+                    situation.remainingLease > situation.safetyMargin
+                else {
                     return nil
                 }
-                return .settled(.dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .milliseconds(500))
+                return .settled(
+                    .dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .milliseconds(500))
             },
             Rule(
                 "cancel-promotion",
                 "The key was lost before PostgreSQL was told to promote: nothing has happened yet (HA-162)."
             ) { situation in
-                guard hasRenewalFailed(situation), situation.job == .promote, situation.observation.job?.isIrreversible == false else { return nil }
+                guard hasRenewalFailed(situation), situation.job == .promote,
+                    situation.observation.job?.isIrreversible == false
+                else { return nil }
                 return .act(.cancelJob, because: .lockLostBeforePromotion)
             },
             Rule("paused", "In maintenance mode a primary is never stopped (HA-348).") { situation in
@@ -40,21 +46,27 @@ enum LeaderLockRenewal {
                 return .settled(.continuingWhilePaused)
             },
             Rule("cancel-job", "What runs must not delay the stop of a primary that has lost the key.") { situation in
-                guard hasRenewalFailed(situation), let job = situation.job, !job.isDemotion, situation.mayBeWritable || situation.willBeWritable else {
+                guard hasRenewalFailed(situation), let job = situation.job, !job.isDemotion,
+                    situation.mayBeWritable || situation.willBeWritable
+                else {
                     return nil
                 }
                 return .act(.cancelJob, because: .lockLostDuringJob(job))
             },
             Rule("lost-while-starting", "A primary that is still starting must not come up without the key (HA-149).") {
                 situation in
-                guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting, situation.mayBeWritable else { return nil }
+                guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting,
+                    situation.mayBeWritable
+                else { return nil }
                 return .act(.begin(.demote(demotion(situation))), because: .stoppedAfterLockLostDuringStart)
             },
             Rule(
                 "gone",
                 "No member holds it: whether it may be ours again is for the race to say, which looks whether another member has led since."
             ) { situation in
-                guard case .lostTo(nil)? = situation.facts.lockRenewal, situation.job == nil, situation.isPrimary else { return nil }
+                guard case .lostTo(nil)? = situation.facts.lockRenewal, situation.job == nil, situation.isPrimary else {
+                    return nil
+                }
                 return .settled(.leaderKeyGone, again: .milliseconds(50))
             },
             Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
@@ -62,8 +74,10 @@ enum LeaderLockRenewal {
                 guard hasRenewalFailed(situation), situation.job == nil, situation.mayBeWritable else { return nil }
                 return .act(.begin(.demote(demotion(situation))), because: .demotedByFailedUpdate)
             },
-            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") { situation in
-                hasRenewalFailed(situation) && situation.hasPerformed(.cancelJob) ? .settled(.notPromotingFailedUpdate, again: .zero) : nil
+            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
+                situation in
+                hasRenewalFailed(situation) && situation.hasPerformed(.cancelJob)
+                    ? .settled(.notPromotingFailedUpdate, again: .zero) : nil
             },
             Rule("do-not-promote", "Without the key there is nothing to promote for (HA-044).") { situation in
                 guard hasRenewalFailed(situation), situation.job?.isDemotion != true else { return nil }

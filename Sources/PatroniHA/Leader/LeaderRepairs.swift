@@ -19,11 +19,14 @@ enum LeaderRepairs {
             },
             Rule("configuration", "Without it every member would fall back to its own defaults (HA-023, CFG-287).") {
                 situation in
-                guard situation.cluster?.configuration == nil, !situation.hasPerformed(.restoreConfiguration) else { return nil }
+                guard situation.cluster?.configuration == nil, !situation.hasPerformed(.restoreConfiguration) else {
+                    return nil
+                }
                 return .act(.restoreConfiguration, because: .restoringConfiguration)
             },
             Rule("history", "Members that come back compare themselves with it (HA-328).") { situation in
-                guard situation.isPrimary, let timeline = situation.runningServer?.timeline, needsHistory(situation, timeline),
+                guard situation.isPrimary, let timeline = situation.runningServer?.timeline,
+                    needsHistory(situation, timeline),
                     !situation.hasPerformed(.recordHistory)
                 else {
                     return nil

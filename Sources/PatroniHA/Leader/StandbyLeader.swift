@@ -20,16 +20,19 @@ enum StandbyLeader {
                 situation.isPrimary
                     ? .act(.begin(.demote(.toStandbyCluster)), because: .cannotBePrimary(holdsKey: true)) : nil
             },
-            Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") { situation in
+            Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") {
+                situation in
                 guard situation.ruleState.role != .standbyLeader else { return nil }
                 return .act(.announceRole(.standbyLeader), because: .standbyLeaderByHolding)
             },
             Rule("ask-whom", "Do the recovery settings in force name the remote (HA-254)?") { situation in
                 situation.facts.upstream == nil ? .fetch(.upstream(Following.target(situation))) : nil
             },
-            Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") { situation in
+            Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") {
+                situation in
                 let target = Following.target(situation)
-                guard let state = situation.facts.upstream, state != .upToDate, !Following.wasRecentlyRetargeted(situation),
+                guard let state = situation.facts.upstream, state != .upToDate,
+                    !Following.wasRecentlyRetargeted(situation),
                     !situation.isPaused || state != .needsRestart
                 else { return nil }
                 return .act(
@@ -40,8 +43,10 @@ enum StandbyLeader {
             },
         ]
             + Rejoining.whileStandbyLeader + [
-                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") { situation in
-                    guard let obstacle = situation.observation.streamingObstacle, !Following.isRestoringFromArchive(situation),
+                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") {
+                    situation in
+                    guard let obstacle = situation.observation.streamingObstacle,
+                        !Following.isRestoringFromArchive(situation),
                         reason(situation) == .standbyLeading
                     else { return nil }
                     return .settled(.standbyLeadingNotStreaming(obstacle))

@@ -16,7 +16,9 @@ enum Suspension {
                 "too-long",
                 "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
             ) { situation in
-                guard !situation.isWithin(situation.settings.ttl, of: situation.observation.suspendedSince) else { return nil }
+                guard !situation.isWithin(situation.settings.ttl, of: situation.observation.suspendedSince) else {
+                    return nil
+                }
                 let demotion: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
                 return .act(.begin(.demote(demotion)), because: .suspendedTooLong)
             }

@@ -8,7 +8,8 @@ enum SwitchingOver {
         "switching-over",
         "We hold the key, PostgreSQL runs or starts, and an operator asked for another leader (HA-114, HA-122).",
         when: { situation in
-            situation.holdsLeaderLock && situation.facts.lockRenewal == .held && (situation.runningServer != nil || situation.server == .starting)
+            situation.holdsLeaderLock && situation.facts.lockRenewal == .held
+                && (situation.runningServer != nil || situation.server == .starting)
                 && situation.failoverRequest != nil && !situation.hasPerformed(.clearFailoverRequest)
         },
         [
@@ -23,13 +24,16 @@ enum SwitchingOver {
                 "stale",
                 "Its time passed while no leader could act; moving the leader now would surprise the operator (HA-107)."
             ) { situation in
-                guard let request = situation.failoverRequest, let time = request.scheduledAt?.time, !situation.isPaused,
+                guard let request = situation.failoverRequest, let time = request.scheduledAt?.time,
+                    !situation.isPaused,
                     situation.observation.wallTime - time > situation.settings.loopWait * 3 / 2
                 else { return nil }
                 return .act(.clearFailoverRequest, because: .requestStale(request))
             },
             Rule("other-leader", "It names another leader: the world has changed since (HA-108).") { situation in
-                guard let request = dueRequest(situation), let leader = request.leader, leader != situation.me else { return nil }
+                guard let request = dueRequest(situation), let leader = request.leader, leader != situation.me else {
+                    return nil
+                }
                 return .act(.clearFailoverRequest, because: .requestLeaderMismatch(request))
             },
             Rule("to-ourselves", "There is nothing to do (HA-109).") { situation in
@@ -41,21 +45,26 @@ enum SwitchingOver {
                 "In maintenance mode there is no election, so a candidate must be named (HA-110)."
             ) {
                 situation in
-                guard let request = dueRequest(situation), situation.isPaused, request.candidate == nil else { return nil }
+                guard let request = dueRequest(situation), situation.isPaused, request.candidate == nil else {
+                    return nil
+                }
                 return .act(.clearFailoverRequest, because: .requestNeedsCandidate(request))
             },
             Rule("ask-the-others", "Who is able to take over (HA-111)?") { situation in
-                dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty ? .fetch(.statusOfPeers) : nil
+                dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty
+                    ? .fetch(.statusOfPeers) : nil
             },
             Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
                 situation in
-                guard let request = dueRequest(situation), obstacles(situation).contains(where: { $0.value == nil }) else { return nil }
+                guard let request = dueRequest(situation), obstacles(situation).contains(where: { $0.value == nil })
+                else { return nil }
                 return .act(.begin(.demote(.graceful(request))), because: .demotingOnRequest(request))
             },
             Rule("nobody-can", "A leader without a successor stays (HA-112).") { situation in
                 guard let request = dueRequest(situation) else { return nil }
                 return .act(
-                    .clearFailoverRequest, because: .noHealthyCandidate(request, obstacles(situation).compactMapValues { $0 })
+                    .clearFailoverRequest,
+                    because: .noHealthyCandidate(request, obstacles(situation).compactMapValues { $0 })
                 )
             },
         ])
@@ -94,7 +103,9 @@ enum SwitchingOver {
     /// Returns an obstacle if quorum commit requires an election and too few voters, including the candidate, are
     /// reachable.
     private static func tooFewVoters(_ situation: Situation) -> PromotionObstacle? {
-        guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation), let sync = situation.cluster?.sync else {
+        guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation),
+            let sync = situation.cluster?.sync
+        else {
             return nil
         }
         let voters = (situation.facts.peers ?? []).count { sync.hasStandby($0.name) && $0.response?.position != nil }

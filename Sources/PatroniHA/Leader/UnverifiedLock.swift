@@ -9,8 +9,10 @@ enum UnverifiedLock {
     static let table = RuleTable(
         "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
         when: { situation in
-            situation.ruleState.isLockUnverified == true && situation.facts.lockRenewal == .held && situation.job == nil && !situation.isPaused
-                && !LeaderRace.isManualFailoverToSelf(situation) && (situation.server == .stopped || situation.runningServer?.standby != nil)
+            situation.ruleState.isLockUnverified == true && situation.facts.lockRenewal == .held && situation.job == nil
+                && !situation.isPaused
+                && !LeaderRace.isManualFailoverToSelf(situation)
+                && (situation.server == .stopped || situation.runningServer?.standby != nil)
         },
         [
             Rule("restored", "The lock is from a backup of the DCS, so an election must decide.") { situation in
@@ -19,7 +21,8 @@ enum UnverifiedLock {
             Rule("ask", "Only the other members can show that one of them has been the leader since.") { situation in
                 situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
             },
-            Rule("not-eligible", "This member would lose an election, so it must not become the primary.") { situation in
+            Rule("not-eligible", "This member would lose an election, so it must not become the primary.") {
+                situation in
                 obstacle(situation).map { release(situation, because: .releasedUnverifiedLock($0)) }
             },
         ])
@@ -44,7 +47,8 @@ enum UnverifiedLock {
     private static func successorOfStoppedServer(_ situation: Situation) -> PromotionObstacle? {
         guard let own = situation.controlData?.newestTimeline, let cluster = situation.cluster else { return nil }
         let newest = max(own, cluster.newestTimeline)
-        let hasSuccessor = situation.facts.peers?.contains { $0.response?.timeline.map { $0 > newest } == true } ?? false
+        let hasSuccessor =
+            situation.facts.peers?.contains { $0.response?.timeline.map { $0 > newest } == true } ?? false
         return hasSuccessor ? .olderTimeline(own) : nil
     }
 
@@ -61,7 +65,8 @@ enum UnrecordedTimeline {
         "unrecorded-timeline",
         "A member on a timeline that the DCS never recorded shows that /sync is out of date, so it counts if it is ahead."
     ) { situation in
-        guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster, !cluster.sync.isEmpty,
+        guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster,
+            !cluster.sync.isEmpty,
             let peers = situation.facts.peers
         else { return nil }
         let better = peers.first { peer in

@@ -86,7 +86,9 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     /// members no longer apply.
     package var steppedDownMembers: [MemberName]?
 
-    private enum CodingKeys: String, CodingKey { case peers = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left" }
+    private enum CodingKeys: String, CodingKey {
+        case peers = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left"
+    }
 
     package struct ObservedLockHolder: Sendable, Hashable, Codable {
         package var name: MemberName

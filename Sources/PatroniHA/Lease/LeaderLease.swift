@@ -97,7 +97,8 @@ package struct LeaderLease: Sendable, Hashable {
     package func deadlineUpdate(since old: LeaderLease, at now: Moment) -> Limit? {
         guard case .until(let end)? = fencingDeadline, end <= now else { return fencingDeadline }
         if fencingDeadline == old.fencingDeadline { return nil }
-        return old.fencingDeadline == .unlimited && !makesPrimary ? .until(now + Self.maximumCycleDuration) : fencingDeadline
+        return old.fencingDeadline == .unlimited && !makesPrimary
+            ? .until(now + Self.maximumCycleDuration) : fencingDeadline
     }
 
     /// The maximum duration of an HA cycle in which every step is slow.
@@ -121,7 +122,8 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Returns the leader that this member allows to continue without the DCS.
     package func promisedLeader(at now: Moment, me: MemberName) -> MemberName? {
-        guard let failsafePromise, failsafePromise.isValid(at: now), failsafePromise.leader != me, !isValid(at: now) else { return nil }
+        guard let failsafePromise, failsafePromise.isValid(at: now), failsafePromise.leader != me, !isValid(at: now)
+        else { return nil }
         return failsafePromise.leader
     }
 
@@ -242,7 +244,9 @@ package struct LeaderLease: Sendable, Hashable {
 
     package mutating func recordNoInterveningLeader() { raceSnapshot?.recordNoInterveningLeader() }
     package mutating func recordOwnSyncWrite() { raceSnapshot?.recordOwnSyncWrite() }
-    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) { raceSnapshot?.recordTakeover(state, from: old) }
+    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) {
+        raceSnapshot?.recordTakeover(state, from: old)
+    }
 
     /// Ends the leader race if the lease is valid. It is called when this member has won the race and PostgreSQL has
     /// the role that the cluster requires of its leader.
@@ -308,7 +312,8 @@ package struct LeaderLease: Sendable, Hashable {
         // In maintenance mode, also lift a fencing deadline that the previous agent process has set.
         if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = currentLease else { return }
-        watchdogDeadline = isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)
+        watchdogDeadline =
+            isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)
         // A replica or a standby leader can outlive its lease, because it accepts no writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
         fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)

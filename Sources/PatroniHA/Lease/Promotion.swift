@@ -34,7 +34,8 @@ package struct Promotion: Sendable, Hashable {
         case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case armGuards, runPrePromoteScript = "runScript", verifyInDCS = "askStore", writeSync, setSynchronousStandbyNames = "setNames", claimTimeline, promote, stopServer, releaseLock = "releaseKey"
+            case armGuards, runPrePromoteScript = "runScript", verifyInDCS = "askStore", writeSync,
+                setSynchronousStandbyNames = "setNames", claimTimeline, promote, stopServer, releaseLock = "releaseKey"
             case pause, finished
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
@@ -76,8 +77,10 @@ package struct Promotion: Sendable, Hashable {
         case refused(String)
 
         private enum CodingKeys: String, CodingKey {
-            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, noInterveningLeader = "nobodyHasLed", interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
-            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineClaimed, timelineNotClaimed, promoted, promotionFailed
+            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, noInterveningLeader = "nobodyHasLed",
+                interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
+            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineClaimed,
+                timelineNotClaimed, promoted, promotionFailed
             case serverStopped, serverNotStopped, lockReleased = "keyReleased", paused, refused
         }
         private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
@@ -95,7 +98,9 @@ package struct Promotion: Sendable, Hashable {
         /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do.
         package var supportsQuorumCommit: Bool
 
-        private enum CodingKeys: String, CodingKey { case me, isSynchronous, isQuorum, isStrict, sync, supportsQuorumCommit = "canWaitForAny" }
+        private enum CodingKeys: String, CodingKey {
+            case me, isSynchronous, isQuorum, isStrict, sync, supportsQuorumCommit = "canWaitForAny"
+        }
 
         package init(me: MemberName, settings: ClusterSettings, sync: SyncState, supportsQuorumCommit: Bool) {
             self.me = me
@@ -160,14 +165,17 @@ package struct Promotion: Sendable, Hashable {
             abandon(.failed("Promotion cancelled because the pre-promote script failed: \(why)"))
         case (.verifyInDCS, .noInterveningLeader(let terms)):
             self.terms = terms
-            step = terms.isSynchronous ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
+            step =
+                terms.isSynchronous
+                ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
         case (.verifyInDCS, .interveningLeader(let change)):
             abandon(.postponed("somebody has led since the members were asked: \(change)"))
         case (.verifyInDCS, .dcsUnreachable(let failure)):
             tryAgain("the store does not say whether somebody has led since: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
         case (.setSynchronousStandbyNames, .standbyNamesSet): step = .claimTimeline
-        case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why)) where names != nil && terms?.needsSynchronousStandby == true:
+        case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why))
+        where names != nil && terms?.needsSynchronousStandby == true:
             tryAgain("synchronous_standby_names could not be set: \(why)", after: .seconds(1))
         case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .claimTimeline
         case (.claimTimeline, .timelineClaimed(let claim)): step = .promote(claim)

@@ -38,5 +38,7 @@ package struct TimelineClaim: Sendable, Hashable, Codable {
 
     /// The timeline IDs between the current and the new timeline. They were assigned to other promotions, which this
     /// server might not have seen.
-    package var skippedTimelines: [Timeline] { ((currentTimeline.rawValue + 1)..<newTimeline.rawValue).map { Timeline($0) } }
+    package var skippedTimelines: [Timeline] {
+        ((currentTimeline.rawValue + 1)..<newTimeline.rawValue).map { Timeline($0) }
+    }
 }

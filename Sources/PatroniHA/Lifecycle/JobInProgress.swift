@@ -14,14 +14,17 @@ enum JobInProgress {
                 guard situation.job == nil, situation.facts.lockRenewal == .held else { return nil }
                 return .act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout)
             },
-            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") { situation in
+            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
+                situation in
                 situation.job == nil && !situation.mayBeWritable ? .settled(.recheckingAfterCancel, again: .zero) : nil
             },
             Rule(
                 "primary-start-timeout",
                 "A primary that takes too long to start gives way, if a standby can take over (HA-150, HA-151)."
             ) { situation in
-                guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation), elapsedStartTime(situation) > limit else {
+                guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation),
+                    elapsedStartTime(situation) > limit
+                else {
                     return nil
                 }
                 return situation.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedAfterStartTimeout))
@@ -30,14 +33,18 @@ enum JobInProgress {
                 "promotion-stands-still",
                 "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if a standby can take over."
             ) { situation in
-                guard situation.job == .promote, situation.observation.job?.isIrreversible == true, situation.holdsLeaderLock, !situation.isPaused,
-                    let since = situation.ruleState.replayProgress?.since, situation.observation.now - since >= replayStallTimeout
+                guard situation.job == .promote, situation.observation.job?.isIrreversible == true,
+                    situation.holdsLeaderLock, !situation.isPaused,
+                    let since = situation.ruleState.replayProgress?.since,
+                    situation.observation.now - since >= replayStallTimeout
                 else { return nil }
                 return situation.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
             Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
                 situation in
-                guard let job = situation.job, !job.isDemotion, situation.ruleState.bootstrap == .inactive, hasLostLeaderLock(situation) else {
+                guard let job = situation.job, !job.isDemotion, situation.ruleState.bootstrap == .inactive,
+                    hasLostLeaderLock(situation)
+                else {
                     return nil
                 }
                 let isBeforeOrder = job == .promote && situation.observation.job?.isIrreversible != true
@@ -62,7 +69,8 @@ enum JobInProgress {
             Rule("wait", "Everything else waits for its end (HA-163).") { situation in
                 situation.job.map { job in
                     situation.ruleState.isStartAfterDemotion(job)
-                        ? .settled(.startingAfterDemotion) : .settled(.jobInProgress(situation.ruleState.reportedJob(for: job)))
+                        ? .settled(.startingAfterDemotion)
+                        : .settled(.jobInProgress(situation.ruleState.reportedJob(for: job)))
                 }
             },
         ])
@@ -75,14 +83,16 @@ enum JobInProgress {
     private static func startTimeout(_ situation: Situation) -> Duration? {
         switch situation.job {
         case .start(.primary): situation.settings.primaryStartTimeout
-        case .restart(let limit) where situation.ruleState.role == .primary: limit ?? situation.settings.primaryStartTimeout
+        case .restart(let limit) where situation.ruleState.role == .primary:
+            limit ?? situation.settings.primaryStartTimeout
         default: nil
         }
     }
 
     /// Returns how long PostgreSQL has been starting. For a restart, the time spent on the shutdown is excluded.
     private static func elapsedStartTime(_ situation: Situation) -> Duration {
-        let began = situation.job == .start(.primary) ? situation.observation.job?.since : situation.ruleState.startingSince
+        let began =
+            situation.job == .start(.primary) ? situation.observation.job?.since : situation.ruleState.startingSince
         return situation.observation.now - (began ?? situation.observation.now)
     }
 
@@ -90,7 +100,8 @@ enum JobInProgress {
         // Another leader in the DCS does not count if this member has just taken over in a sealed failover, because the
         // DCS was read before that takeover.
         if let leader = situation.leader {
-            return leader != situation.me && !(situation.hasPerformed(.takeOver) && situation.facts.lockAcquisition == .held)
+            return leader != situation.me
+                && !(situation.hasPerformed(.takeOver) && situation.facts.lockAcquisition == .held)
         }
         return situation.isUnlocked && situation.facts.lockAcquisition != .held && situation.remainingLease == .zero
     }

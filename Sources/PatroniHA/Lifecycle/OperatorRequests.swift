@@ -76,7 +76,9 @@ package enum RestartCondition: String, Sendable, Hashable {
 extension OperatorRequest {
     /// Accepts or rejects the operator's request. The observation must be current, because a stale observation could
     /// cause a leader to be reinitialized.
-    package func evaluate(_ observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> OperatorRequestOutcome {
+    package func evaluate(_ observation: Observation, _ memory: RuleState, isRestartPending: Bool)
+        -> OperatorRequestOutcome
+    {
         switch self {
         case .restart(let request):
             if let condition = request.unmetCondition(by: observation, memory, isRestartPending: isRestartPending) {
@@ -105,9 +107,13 @@ extension OperatorRequest {
 extension RestartRequest {
     /// Returns the first restart condition that is not met, or nil if all are met. Patroni logs the last unmet
     /// condition instead.
-    fileprivate func unmetCondition(by observation: Observation, _ memory: RuleState, isRestartPending: Bool) -> RestartCondition? {
+    fileprivate func unmetCondition(by observation: Observation, _ memory: RuleState, isRestartPending: Bool)
+        -> RestartCondition?
+    {
         if onlyIfPending == true, !isRestartPending { return .pending }
-        if let onlyIfVersionBelow, let version = observation.server.running?.version, version >= onlyIfVersionBelow { return .version }
+        if let onlyIfVersionBelow, let version = observation.server.running?.version, version >= onlyIfVersionBelow {
+            return .version
+        }
         if let role, role != memory.role { return .role }
         return nil
     }
@@ -139,7 +145,8 @@ package struct ScheduledRestart: Sendable, Hashable {
 
     package func dueState(_ observation: Observation) -> DueState {
         if observation.job != nil { return .later }
-        if let seen = observation.server.running?.postmasterStart, let postmasterStartTime, seen != postmasterStartTime {
+        if let seen = observation.server.running?.postmasterStart, let postmasterStartTime, seen != postmasterStartTime
+        {
             return .alreadyRestarted
         }
         if observation.settings.isPaused || at.time > observation.wallTime { return .later }

@@ -28,7 +28,8 @@ package struct Shutdown: Sendable, Hashable {
         case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case cancelJob, requestStop = "orderStop", watchServer, queryPeers = "askPeers", releaseLock = "releaseKey", writePosition, publishMember, finished
+            case cancelJob, requestStop = "orderStop", watchServer, queryPeers = "askPeers", releaseLock = "releaseKey",
+                writePosition, publishMember, finished
         }
         private enum WatchServerCodingKeys: String, CodingKey { case atMost }
         private enum ReleaseLockCodingKeys: String, CodingKey { case position }
@@ -51,7 +52,8 @@ package struct Shutdown: Sendable, Hashable {
         case memberPublished
 
         private enum CodingKeys: String, CodingKey {
-            case jobEnded, stopRequested = "stopOrdered", checkpointWritten, timedOut = "nothingYet", peers, serverStopped, stopFailed, lockReleased = "keyReleased"
+            case jobEnded, stopRequested = "stopOrdered", checkpointWritten, timedOut = "nothingYet", peers,
+                serverStopped, stopFailed, lockReleased = "keyReleased"
             case positionWritten, memberPublished
         }
         private enum CheckpointWrittenCodingKeys: String, CodingKey { case _0, at }
@@ -188,7 +190,8 @@ package struct Shutdown: Sendable, Hashable {
 
     private mutating func handleCheckpoint(_ checkpoint: ShutdownCheckpoint, _ now: Moment) {
         guard isLeader, purpose != .becomingStandby(isArchiving: true), let cluster else { return }
-        let handover = Handover(me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, shutDownSince: now)
+        let handover = Handover(
+            me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, shutDownSince: now)
         phase = .handingOver(handover, handover.candidates.isEmpty ? .writePosition(then: nil) : .ask)
     }
 

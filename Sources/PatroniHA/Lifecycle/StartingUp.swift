@@ -20,8 +20,10 @@ enum StartingUp {
                 else { return nil }
                 return .act(.begin(.follow(desired, restart: true)), because: .changingUpstream(desired))
             },
-            Rule("follower", "A standby may take its time; crash recovery of a large one is slow (HA-152).") { situation in
-                situation.holdsLeaderLock ? nil : situation.ruleState.role == .primary ? nil : .settled(.starting, again: .seconds(1))
+            Rule("follower", "A standby may take its time; crash recovery of a large one is slow (HA-152).") {
+                situation in
+                situation.holdsLeaderLock
+                    ? nil : situation.ruleState.role == .primary ? nil : .settled(.starting, again: .seconds(1))
             },
             Rule("primary-without-key", "Another member leads: this one must not come up as a primary (HA-149).") {
                 situation in
@@ -34,7 +36,8 @@ enum StartingUp {
             },
             Rule("give-way", "Too slow, and a standby can take over (HA-150).") { situation in
                 guard situation.holdsLeaderLock else { return .settled(.starting, again: .seconds(1)) }
-                return situation.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout))
+                return situation.whenFailoverIsPossible(
+                    .act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout))
             },
             Rule("nobody-else", "Too slow, but the only one (HA-353).") { _ in
                 .settled(.startTimedOutWithoutFailoverCandidate, again: .seconds(1))
@@ -42,6 +45,7 @@ enum StartingUp {
         ])
 
     private static func remainingStartTime(_ situation: Situation) -> Duration {
-        situation.settings.primaryStartTimeout - (situation.observation.now - (situation.ruleState.startingSince ?? situation.observation.now))
+        situation.settings.primaryStartTimeout
+            - (situation.observation.now - (situation.ruleState.startingSince ?? situation.observation.now))
     }
 }

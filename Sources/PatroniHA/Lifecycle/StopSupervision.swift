@@ -118,7 +118,8 @@ package struct StopSupervision: Sendable, Hashable {
         if let immediateSince {
             if snapshot.isFrozen { return .kill(.frozen) }
             if let stopTimeout, now - immediateSince >= stopTimeout { return .kill(.stopTimeout) }
-            return now - immediateSince >= Self.stallTimeout && stopTimeout == nil ? .kill(.immediateStopIgnored) : .wait
+            return now - immediateSince >= Self.stallTimeout && stopTimeout == nil
+                ? .kill(.immediateStopIgnored) : .wait
         }
         if let cause = escalationCause(snapshot, now) {
             immediateSince = now
@@ -151,17 +152,22 @@ package struct StopSupervision: Sendable, Hashable {
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
         let isShutDown = snapshot.control.map { !$0.isUnclean } ?? self.isShutDown
-        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown || isShutDown != self.isShutDown { quietSince = now }
+        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown || isShutDown != self.isShutDown {
+            quietSince = now
+        }
         self.isShutDown = isShutDown
         // The timer restarts for each file, so an archiver that makes progress is never interrupted.
-        if archiving?.file != snapshot.archivingFile { archiving = snapshot.archivingFile.map { Archiving(file: $0, since: now) } }
+        if archiving?.file != snapshot.archivingFile {
+            archiving = snapshot.archivingFile.map { Archiving(file: $0, since: now) }
+        }
         let known = senders
         senders = [:]
         for sender in snapshot.walSenders {
             let last = known[sender.pid]
             let hasMoved = last == nil || last?.position != sender.position
             senders[sender.pid] = Progress(
-                position: sender.position, since: hasMoved ? now : last.map(\.since) ?? now, signalledAt: last?.signalledAt)
+                position: sender.position, since: hasMoved ? now : last.map(\.since) ?? now,
+                signalledAt: last?.signalledAt)
         }
     }
 
@@ -181,5 +187,7 @@ package struct StopSupervision: Sendable, Hashable {
 extension ClusterSettings {
     /// The effective `primary_stop_timeout`. It applies only in synchronous mode, where no acknowledged commit can be
     /// lost (HA-147).
-    package var effectiveStopTimeout: Duration? { isSynchronous ? primaryStopTimeout.flatMap { $0 > .zero ? $0 : nil } : nil }
+    package var effectiveStopTimeout: Duration? {
+        isSynchronous ? primaryStopTimeout.flatMap { $0 > .zero ? $0 : nil } : nil
+    }
 }

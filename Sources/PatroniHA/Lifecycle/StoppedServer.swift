@@ -20,15 +20,20 @@ enum StoppedServer {
                 "In maintenance mode nothing is started, except what an operator's failover or reinit stopped (HA-032, HA-167, HA-250)."
             ) { situation in
                 situation.isPaused && situation.ruleState.role != .demoted && situation.ruleState.unstartedClone == nil
-                    ? .settled(situation.hasPerformed(.releaseLeaderLock) ? .releasedNotRunning : .notRunningWhilePaused) : nil
+                    ? .settled(
+                        situation.hasPerformed(.releaseLeaderLock) ? .releasedNotRunning : .notRunningWhilePaused) : nil
             },
             Rule(
                 "leader-failed-to-start",
                 "The start failed, also that of a restart; another member shall lead (HA-027, HA-156)."
             ) { situation in
                 guard situation.holdsLeaderLock, situation.ruleState.startFailure != nil else { return nil }
-                if situation.ruleState.role != .demoted { return .act(.announceRole(.demoted), because: .releasedAfterFailedStart) }
-                if !situation.hasPerformed(.releaseLeaderLock) { return .act(.releaseLeaderLock, because: .releasedAfterFailedStart) }
+                if situation.ruleState.role != .demoted {
+                    return .act(.announceRole(.demoted), because: .releasedAfterFailedStart)
+                }
+                if !situation.hasPerformed(.releaseLeaderLock) {
+                    return .act(.releaseLeaderLock, because: .releasedAfterFailedStart)
+                }
                 return .settled(.releasedAfterFailedStart, again: .seconds(1))
             },
             Rule(
@@ -44,11 +49,13 @@ enum StoppedServer {
                 "behind-history",
                 "Another member led a newer timeline than ours: the key is not for this member, however it came by it (HA-087)."
             ) { situation in
-                guard situation.holdsLeaderLock, !situation.isPaused, !situation.hasPerformed(.releaseLeaderLock), situation.isBehindHistory,
+                guard situation.holdsLeaderLock, !situation.isPaused, !situation.hasPerformed(.releaseLeaderLock),
+                    situation.isBehindHistory,
                     let recorded = situation.cluster?.timeline
                 else { return nil }
                 return .act(
-                    .releaseLeaderLock, because: .olderTimeline(own: situation.controlData?.newestTimeline, recorded: recorded))
+                    .releaseLeaderLock,
+                    because: .olderTimeline(own: situation.controlData?.newestTimeline, recorded: recorded))
             },
             Rule(
                 "restart-the-primary",
@@ -57,12 +64,14 @@ enum StoppedServer {
                 guard wasLeadingPrimary(situation), !situation.isBehindHistory else { return nil }
                 return .act(.begin(.start(.primary)), because: .startingPrimary)
             },
-            Rule("leader-starts-as-standby", "We lead but were no primary: start, then promote (HA-078).") { situation in
+            Rule("leader-starts-as-standby", "We lead but were no primary: start, then promote (HA-078).") {
+                situation in
                 guard situation.holdsLeaderLock, !situation.isStandbyCluster else { return nil }
                 return .act(.begin(.start(.standby(.nobody))), because: .startingWithLock)
             },
             Rule("start-failed", "It failed a moment ago; the same at once would fail again (HA-027).") { situation in
-                guard let failure = situation.ruleState.startFailure, let left = situation.remainingBackoff(failure) else { return nil }
+                guard let failure = situation.ruleState.startFailure, let left = situation.remainingBackoff(failure)
+                else { return nil }
                 return .settled(.startFailed(failure.reason), again: left)
             },
         ] + Rejoining.whileStopped + [
@@ -75,7 +84,8 @@ enum StoppedServer {
                 else { return nil }
                 return .settled(.waitingForSuccessor, again: .milliseconds(200))
             },
-            Rule("start-as-standby-leader", "We lead a standby cluster: stream from its remote (HA-079).") { situation in
+            Rule("start-as-standby-leader", "We lead a standby cluster: stream from its remote (HA-079).") {
+                situation in
                 guard situation.holdsLeaderLock, situation.isStandbyCluster else { return nil }
                 return .act(.begin(.start(.standbyLeader)), because: .startingAsStandbyLeader)
             },
@@ -97,16 +107,20 @@ enum StoppedServer {
         ])
 
     private static func wasLeadingPrimary(_ situation: Situation) -> Bool {
-        guard situation.holdsLeaderLock, situation.controlData?.state.wasPrimary == true, situation.ruleState.role != .demoted else {
+        guard situation.holdsLeaderLock, situation.controlData?.state.wasPrimary == true,
+            situation.ruleState.role != .demoted
+        else {
             return false
         }
         // In a standby cluster, start as a primary only if the server crashed while it was still a primary. It then
         // completes crash recovery and is shut down cleanly, because a standby cluster has no primary.
-        return !situation.isStandbyCluster || situation.ruleState.crashedAt != nil && situation.ruleState.role == .primary
+        return !situation.isStandbyCluster
+            || situation.ruleState.crashedAt != nil && situation.ruleState.role == .primary
     }
 
     private static func hasCrashedAsStandbyLeader(_ situation: Situation) -> Bool {
-        situation.holdsLeaderLock && situation.isStandbyCluster && situation.ruleState.crashedAt != nil && situation.ruleState.role == .standbyLeader
+        situation.holdsLeaderLock && situation.isStandbyCluster && situation.ruleState.crashedAt != nil
+            && situation.ruleState.role == .standbyLeader
     }
 
     /// Returns the upstream for a member of a standby cluster that has no leader. The remote primary is then the only

@@ -224,7 +224,8 @@ package enum DivergenceCheck {
     package static func evaluate(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
         guard let checkpointEnd else { return .diverged(because: "the end of our last checkpoint can't be read") }
         return checkpointEnd == switchpoint
-            ? .notDiverged : .diverged(because: "our WAL ends at \(checkpointEnd), the leader left it at \(switchpoint)")
+            ? .notDiverged
+            : .diverged(because: "our WAL ends at \(checkpointEnd), the leader left it at \(switchpoint)")
     }
 }
 

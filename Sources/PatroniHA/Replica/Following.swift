@@ -8,7 +8,8 @@ enum Following {
         "following", "Another member holds the leader key, and PostgreSQL answers.",
         when: { $0.leader != nil && !$0.holdsLeaderLock && $0.runningServer != nil },
         [
-            Rule("paused-primary", "In maintenance mode a second primary is the operator's business (HA-171).") { situation in
+            Rule("paused-primary", "In maintenance mode a second primary is the operator's business (HA-171).") {
+                situation in
                 situation.isPrimary && situation.isPaused ? .settled(.primaryWithoutLockWhilePaused) : nil
             },
             Rule(
@@ -22,7 +23,8 @@ enum Following {
             },
             Rule("step-down", "Another member is the standby leader now; callbacks and clients must hear of it.") {
                 situation in
-                situation.ruleState.role == .standbyLeader ? .act(.announceRole(.replica), because: .noLongerStandbyLeader) : nil
+                situation.ruleState.role == .standbyLeader
+                    ? .act(.announceRole(.replica), because: .noLongerStandbyLeader) : nil
             },
             Rule(
                 "leader-without-address",
@@ -66,7 +68,8 @@ enum Following {
                 "login-refused",
                 "It streams, and its WAL can't have diverged; only this agent is let in no more, which an operator has to know."
             ) { situation in
-                guard isStreamingTheLeadersTimeline(situation), let refusal = situation.server.refusal, let leader = situation.leader
+                guard isStreamingTheLeadersTimeline(situation), let refusal = situation.server.refusal,
+                    let leader = situation.leader
                 else { return nil }
                 return .settled(.loginRefused(leader: leader, refusal))
             },
@@ -88,7 +91,8 @@ enum Following {
                 return .act(.begin(.reinitialize(from: source)), because: .reinitializingMissingWAL(why))
             },
             Rule("not-streaming", "Upstream sends nothing: only this agent can tell the operator why.") { situation in
-                guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader, !isRestoringFromArchive(situation)
+                guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader,
+                    !isRestoringFromArchive(situation)
                 else { return nil }
                 return .settled(.notStreaming(leader: leader, obstacle))
             },
@@ -98,7 +102,9 @@ enum Following {
         ])
 
     private static func settledAsReplica(_ situation: Situation) -> Decision? {
-        situation.leader.map { .settled(situation.isStandbyCluster ? .followingStandbyLeader($0) : .following(leader: $0)) }
+        situation.leader.map {
+            .settled(situation.isStandbyCluster ? .followingStandbyLeader($0) : .following(leader: $0))
+        }
     }
 
     /// Whether the replica is restoring from the archive the WAL that its upstream has removed.
@@ -116,7 +122,8 @@ enum Following {
     /// Whether the replica was already pointed at its desired upstream within the last `loop_wait`. The rules then wait
     /// before they retry, because PostgreSQL would be restarted in a loop if something overrides the setting.
     static func wasRecentlyRetargeted(_ situation: Situation) -> Bool {
-        situation.ruleState.configuredUpstream == target(situation) && situation.isWithin(situation.settings.loopWait, of: situation.ruleState.upstreamChangedAt)
+        situation.ruleState.configuredUpstream == target(situation)
+            && situation.isWithin(situation.settings.loopWait, of: situation.ruleState.upstreamChangedAt)
     }
 
     /// Whether PostgreSQL is running as a replica and has a server to stream from.
@@ -130,10 +137,13 @@ enum Following {
     }
 
     private static func isStreamingTheLeadersTimeline(_ situation: Situation) -> Bool {
-        guard situation.runningServer?.isStreaming == true, !UpstreamTimelineCheck.blocksUpstreamChange(situation) else {
+        guard situation.runningServer?.isStreaming == true, !UpstreamTimelineCheck.blocksUpstreamChange(situation)
+        else {
             return false
         }
-        guard let theirs = situation.cluster?.leaderMember?.timeline, let own = situation.runningServer?.timeline else { return true }
+        guard let theirs = situation.cluster?.leaderMember?.timeline, let own = situation.runningServer?.timeline else {
+            return true
+        }
         return own >= theirs
     }
 
@@ -141,7 +151,8 @@ enum Following {
     /// leader. That server might still send acknowledged WAL although it has lost its leader lock or its agent. A
     /// running replica keeps its upstream for the same reason.
     static func lastTarget(_ situation: Situation) -> FollowTarget {
-        guard let last = situation.observation.lastClusterWithLeader, let leader = last.leader?.name, leader != situation.me,
+        guard let last = situation.observation.lastClusterWithLeader, let leader = last.leader?.name,
+            leader != situation.me,
             !situation.observation.tags.isArchiveOnly, last.leaderMember?.connectionURL != nil,
             !situation.hasSealed(against: leader)
         else { return .nobody }
@@ -151,8 +162,12 @@ enum Following {
     /// The upstream of this member (HA-134, HA-135).
     static func target(_ situation: Situation) -> FollowTarget {
         if situation.observation.tags.isArchiveOnly { return .nobody }
-        if situation.isStandbyCluster, situation.holdsLeaderLock || situation.isUnlocked && !situation.isPaused { return .remote }
-        guard let leader = situation.leader, leader != situation.me, !situation.hasSealed(against: leader) else { return .nobody }
+        if situation.isStandbyCluster, situation.holdsLeaderLock || situation.isUnlocked && !situation.isPaused {
+            return .remote
+        }
+        guard let leader = situation.leader, leader != situation.me, !situation.hasSealed(against: leader) else {
+            return .nobody
+        }
         if let desired = situation.observation.tags.upstream, desired != situation.me,
             situation.cluster?.member(desired)?.connectionURL != nil
         {

@@ -6,7 +6,8 @@ enum PausedReplay {
     static let table = RuleTable(
         "paused-replay", "A standby of PostgreSQL 14 or later receives but does not replay.",
         when: { situation in
-            situation.runningServer?.standby?.isReplayPaused == true && situation.runningServer.map { $0.version >= 140_000 } ?? false
+            situation.runningServer?.standby?.isReplayPaused == true
+                && situation.runningServer.map { $0.version >= 140_000 } ?? false
                 && !situation.hasPerformed(.resumeReplay)
         },
         [

@@ -33,7 +33,9 @@ enum Rejoining {
     private static let compare = Rule(
         "compare", "Before following a leader, know whether we hold more than the leader (HA-234)."
     ) { situation in
-        guard let leader = leaderToCompare(situation), isLeaderReady(situation), needsComparison(situation) else { return nil }
+        guard let leader = leaderToCompare(situation), isLeaderReady(situation), needsComparison(situation) else {
+            return nil
+        }
         return .act(.begin(.checkDivergence(from: leader)), because: .comparing(with: leader))
     }
 
@@ -50,14 +52,17 @@ enum Rejoining {
     private static let rewindLater = Rule(
         "rewind-later", "The last attempt could not begin or was called off: not again at once (HA-246)."
     ) { situation in
-        guard situation.ruleState.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation),
+        guard situation.ruleState.divergence == .diverged, canRewind(situation),
+            let leader = leaderToCompare(situation),
             situation.isWithin(situation.settings.loopWait, of: situation.ruleState.rewindPostponedAt)
         else { return nil }
         return .settled(.rewindPostponed(leader), again: .seconds(1))
     }
 
-    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") { situation in
-        guard situation.ruleState.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation) else {
+    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") {
+        situation in
+        guard situation.ruleState.divergence == .diverged, canRewind(situation), let leader = leaderToCompare(situation)
+        else {
             return nil
         }
         return .act(.begin(.rewind(from: leader)), because: .rewinding(leader))
@@ -67,7 +72,9 @@ enum Rejoining {
         "paused-diverged",
         "In maintenance mode nothing is thrown away: what a switchover has left diverged waits for its end (HA-167)."
     ) { situation in
-        guard situation.isPaused, situation.server == .stopped, leaderToCompare(situation) != nil, needsCloning(situation) else {
+        guard situation.isPaused, situation.server == .stopped, leaderToCompare(situation) != nil,
+            needsCloning(situation)
+        else {
             return nil
         }
         return .settled(.notRunningWhilePaused)
@@ -78,7 +85,8 @@ enum Rejoining {
     ) {
         situation in
         guard case .rewindFailed = situation.ruleState.divergence, leaderToCompare(situation) != nil,
-            situation.settings.removeDataDirectoryOnRewindFailure || situation.settings.removeDataDirectoryOnDivergedTimelines
+            situation.settings.removeDataDirectoryOnRewindFailure
+                || situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
         return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
     }
@@ -87,8 +95,10 @@ enum Rejoining {
         "clone-diverged", "Nothing to rewind with, but the operator allows throwing the data away (HA-247)."
     ) {
         situation in
-        guard situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
-            leaderToCompare(situation) != nil, situation.leader != nil, situation.settings.removeDataDirectoryOnDivergedTimelines
+        guard
+            situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
+            leaderToCompare(situation) != nil, situation.leader != nil,
+            situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
         return .act(.begin(.reinitialize(from: source(situation))), because: .reinitializingDiverged)
     }
@@ -130,7 +140,9 @@ enum Rejoining {
         // Compare again after `ttl` even if a reinitialization is needed, because a later leader might have the same
         // history as this member.
         case .needsReinit: !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
-        case .none: Following.shouldStream(situation) && !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
+        case .none:
+            Following.shouldStream(situation)
+                && !situation.isWithin(situation.settings.ttl, of: situation.ruleState.divergenceCheckedAt)
         case .diverged, .rewindFailed: false
         }
     }
@@ -138,7 +150,8 @@ enum Rejoining {
     /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,
     /// because the remote primary can be unreachable for long and waiting costs nothing.
     private static func retryDelay(_ situation: Situation) -> Duration {
-        situation.isStandbyCluster && situation.runningServer != nil ? situation.settings.ttl : situation.settings.loopWait
+        situation.isStandbyCluster && situation.runningServer != nil
+            ? situation.settings.ttl : situation.settings.loopWait
     }
 
     /// Whether the leader reports that it is a running primary. The result is always true in a standby cluster, because
@@ -152,7 +165,8 @@ enum Rejoining {
     /// Whether only a reinitialization can return this member to the leader's history.
     private static func needsCloning(_ situation: Situation) -> Bool {
         if case .rewindFailed = situation.ruleState.divergence { return true }
-        return situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil
+        return situation.ruleState.divergence == .diverged && !canRewind(situation)
+            || timelineConflict(situation) != nil
     }
 
     private static func timelineConflict(_ situation: Situation) -> String? {

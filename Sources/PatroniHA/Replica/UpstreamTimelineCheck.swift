@@ -14,7 +14,9 @@ enum UpstreamTimelineCheck {
             "not-ready-yet",
             "Our timeline is not older than the leader's: what this one is shows when it is a primary."
         ) { situation in
-            guard isNeeded(situation), Rejoining.needsComparison(situation), !Rejoining.isLeaderReady(situation), let leader = situation.leader else {
+            guard isNeeded(situation), Rejoining.needsComparison(situation), !Rejoining.isLeaderReady(situation),
+                let leader = situation.leader
+            else {
                 return nil
             }
             return .settled(.waitingForLeaderToPromote(leader), again: .seconds(1))
@@ -23,7 +25,9 @@ enum UpstreamTimelineCheck {
             "compare-first",
             "A timeline of the leader's number may be another one, which streaming would write over ours: ask before."
         ) { situation in
-            guard isNeeded(situation), let leader = situation.leader, Rejoining.isLeaderReady(situation), Rejoining.needsComparison(situation) else {
+            guard isNeeded(situation), let leader = situation.leader, Rejoining.isLeaderReady(situation),
+                Rejoining.needsComparison(situation)
+            else {
                 return nil
             }
             return .act(.begin(.checkDivergence(from: .member(leader))), because: .comparing(with: .member(leader)))
@@ -67,6 +71,7 @@ enum UpstreamTimelineCheck {
     /// WAL is known not to have diverged. It has all the WAL that it needs to accept read-only connections, whereas a
     /// replica or a new clone might need its upstream for that.
     static func initialTarget(_ target: FollowTarget, _ situation: Situation) -> FollowTarget {
-        situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster ? .nobody : target
+        situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster
+            ? .nobody : target
     }
 }

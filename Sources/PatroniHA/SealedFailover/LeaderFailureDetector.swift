@@ -37,14 +37,19 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         let end = now + settings.heartbeatPromiseDuration
         promisedUntil = leader == self.leader ? max(promisedUntil, end) : end
         (self.leader, lastHeartbeatAt, lastHeartbeatListVersion, probeResult) = (leader, now, stamp, .notProbed)
-        (silenceTimeout, isLeaderFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
+        (silenceTimeout, isLeaderFenced) = (
+            settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors
+        )
     }
 
     /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
-        guard now - lastHeartbeatAt >= Heartbeat.promiseDuration / 2, probeResult != .alive(askAgain: nil) else { return }
+        guard now - lastHeartbeatAt >= Heartbeat.promiseDuration / 2, probeResult != .alive(askAgain: nil) else {
+            return
+        }
         let awaitsFencer = isLeaderFenced && now - lastHeartbeatAt < silenceTimeout + Heartbeat.promiseDuration
-        probeResult = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
+        probeResult =
+            isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
 
     /// When the leader's PostgreSQL should be probed next, or nil if no probe is needed.
@@ -79,7 +84,8 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     /// takeover list. The leader's last heartbeat must have carried the same version. If the list has changed since,
     /// the leader was alive until then and might no longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil && lastHeartbeatListVersion != nil
+        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.silenceTimeout && now >= promisedUntil
+            && lastHeartbeatListVersion != nil
             && list.qualifiedVersion == lastHeartbeatListVersion
     }
 

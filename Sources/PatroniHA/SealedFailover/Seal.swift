@@ -65,7 +65,8 @@ package struct SealingView: Sendable, Hashable, Codable {
     package var successor: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case unreachableLeader = "missed", isUnreachableForAll = "isMissedByAll", maySeal, seal, isSealed, isReachableByAnyMember = "isHeard", isReplaced, successor
+        case unreachableLeader = "missed", isUnreachableForAll = "isMissedByAll", maySeal, seal, isSealed,
+            isReachableByAnyMember = "isHeard", isReplaced, successor
     }
 
     package init() {}

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// With synchronous replication, sealed failover cannot lose a commit (docs/model has the proof):
+/// With synchronous replication, sealed failover cannot lose a commit (docs/dev/model has the proof):
 ///
 /// 1. A standby that has sealed receives no more WAL from the leader until `/sync` has a newer version.
 ///
@@ -22,7 +22,8 @@ enum SealedFailover {
         when: applies, outcome + sealing + eligibility + asynchronousRules + synchronousRules)
 
     private static func applies(_ situation: Situation) -> Bool {
-        guard let cluster = situation.cluster, let leader = situation.leader, !situation.holdsLeaderLock || situation.facts.lockAcquisition != nil,
+        guard let cluster = situation.cluster, let leader = situation.leader,
+            !situation.holdsLeaderLock || situation.facts.lockAcquisition != nil,
             situation.job == nil, situation.runningServer?.standby != nil
         else { return false }
         // Do not use sealed failover after a DCS restore, because the restored takeover list can name replicas that
@@ -34,7 +35,8 @@ enum SealedFailover {
             return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(situation.me)
                 && cluster.sealingObstacle(situation.settings) == nil
         }
-        return isLeaderInSyncKey(situation) || successor(situation) != nil || cluster.sealingObstacle(situation.settings) == nil
+        return isLeaderInSyncKey(situation) || successor(situation) != nil
+            || cluster.sealingObstacle(situation.settings) == nil
     }
 
     private static func isLeaderInSyncKey(_ situation: Situation) -> Bool {
@@ -45,7 +47,8 @@ enum SealedFailover {
     /// Returns the member that has replaced the unreachable leader in `/sync` while the old leader still holds the
     /// leader lock.
     private static func successor(_ situation: Situation) -> MemberName? {
-        guard situation.settings.isSynchronous, situation.settings.allowsSealedFailover, !situation.isPaused, let leader = situation.leader,
+        guard situation.settings.isSynchronous, situation.settings.allowsSealedFailover, !situation.isPaused,
+            let leader = situation.leader,
             let successor = situation.cluster?.sync.leader, !successor.matches(leader), !successor.matches(situation.me)
         else { return nil }
         return successor
@@ -79,7 +82,9 @@ enum SealedFailover {
         },
         Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
             situation in
-            guard !situation.isSealed, !situation.observation.sealing.maySeal, let leader = situation.leader else { return nil }
+            guard !situation.isSealed, !situation.observation.sealing.maySeal, let leader = situation.leader else {
+                return nil
+            }
             return .settled(.leaderUnreachable(leader), again: .milliseconds(200))
         },
         Rule(
@@ -87,28 +92,37 @@ enum SealedFailover {
             "They have heard the same last heartbeat, and say in a moment that they miss the next."
         ) {
             situation in
-            guard !situation.isSealed, !situation.observation.sealing.isUnreachableForAll, !membersPossiblyReachingLeader(situation).isEmpty,
+            guard !situation.isSealed, !situation.observation.sealing.isUnreachableForAll,
+                !membersPossiblyReachingLeader(situation).isEmpty,
                 let leader = situation.leader
             else { return nil }
             return .settled(.leaderUnreachable(leader), again: .milliseconds(100))
         },
         Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { situation in
             let unconfirmed = membersPossiblyReachingLeader(situation)
-            guard !situation.isSealed, !unconfirmed.isEmpty, situation.facts.membersReachingLeader == nil, let leader = situation.leader else {
+            guard !situation.isSealed, !unconfirmed.isEmpty, situation.facts.membersReachingLeader == nil,
+                let leader = situation.leader
+            else {
                 return nil
             }
             return .fetch(.leaderReachability(leader, unconfirmed))
         },
         Rule("heard-by-another", "The leader lives, and it is our way to it that is broken.") { situation in
-            guard !situation.isSealed, let leader = situation.leader, let other = situation.facts.membersReachingLeader?.first else { return nil }
+            guard !situation.isSealed, let leader = situation.leader,
+                let other = situation.facts.membersReachingLeader?.first
+            else { return nil }
             return .settled(.leaderReachable(leader, by: other), again: .milliseconds(500))
         },
         Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { situation in
-            guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else { return nil }
+            guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
+                return nil
+            }
             return .settled(.leaderUnreachable(leader), again: .milliseconds(500))
         },
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
-            guard !situation.isSealed, let leader = situation.leader, let stamp = situation.takeoverList?.qualifiedVersion else { return nil }
+            guard !situation.isSealed, let leader = situation.leader,
+                let stamp = situation.takeoverList?.qualifiedVersion
+            else { return nil }
             let seal = Seal(leader: leader, version: stamp)
             // After sealing, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.seal(seal))
@@ -133,8 +147,11 @@ enum SealedFailover {
         Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091).") { situation in
             situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") { situation in
-            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else { return nil }
+        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
+            situation in
+            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
+                return nil
+            }
             return .settled(.backingOff, again: min(.seconds(1), until - situation.observation.now))
         },
         Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
@@ -150,7 +167,9 @@ enum SealedFailover {
         ) {
             situation in
             let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
-            guard situation.takeoverList?.key == .successors, lag > situation.settings.maximumLagOnFailover else { return nil }
+            guard situation.takeoverList?.key == .successors, lag > situation.settings.maximumLagOnFailover else {
+                return nil
+            }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
         },
         Rule("compare-with-the-others", "As in an election: no other member is a primary, ahead, or preferred.") {

@@ -23,7 +23,9 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
 
     /// Whether the only obstacle is that no standby is listed as able to take over. The leader still sends heartbeats
     /// in that case, because a standby must respond to heartbeats before it is listed.
-    package var isEmptyTakeoverList: Bool { [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self) }
+    package var isEmptyTakeoverList: Bool {
+        [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self)
+    }
 
     package var description: String {
         switch self {

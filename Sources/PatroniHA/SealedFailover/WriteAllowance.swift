@@ -68,7 +68,8 @@ package struct WriteAllowance: Sendable, Hashable {
     /// Records a takeover list that was read from the DCS. `requestedAt` is when the read started. `mayInherit` is true
     /// if the previous agent process of this member might have sent heartbeats.
     package mutating func observe(
-        _ list: TakeoverList, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool, mayInherit: Bool
+        _ list: TakeoverList, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
+        mayInherit: Bool
     ) {
         guard requestedAt >= lastWriteConfirmedAt else { return }
         let isOurs = list.isLed(by: me)
@@ -99,7 +100,9 @@ package struct WriteAllowance: Sendable, Hashable {
 
     /// Starts the timeout for the first heartbeat response, so that the leader also detects the case in which no member
     /// ever responds.
-    mutating func expectResponses(from now: Moment) { firstResponseDeadline = firstResponseDeadline ?? now + Heartbeat.promiseDuration }
+    mutating func expectResponses(from now: Moment) {
+        firstResponseDeadline = firstResponseDeadline ?? now + Heartbeat.promiseDuration
+    }
 
     /// Starts a round of heartbeats and returns the takeover list version that they carry. If the result is nil, the
     /// heartbeats only collect promises and do not enable a sealed failover.
@@ -156,7 +159,8 @@ package struct WriteAllowance: Sendable, Hashable {
     /// two-second promises of `/sync`.
     private func promiseExpiry(of name: MemberName) -> Moment? {
         guard let end = promises[name.normalized] else { return nil }
-        return list.key == .sync ? end : end - Heartbeat.promiseDuration + list.silenceTimeout - list.silenceTimeout / 50
+        return list.key == .sync
+            ? end : end - Heartbeat.promiseDuration + list.silenceTimeout - list.silenceTimeout / 50
     }
 
     /// The time from which too few standbys are bound by a promise not to take over, or nil if there never were enough
@@ -189,7 +193,8 @@ package struct WriteAllowance: Sendable, Hashable {
     package func earliestTakeover(from me: MemberName) -> Moment? {
         let limit = writeDeadline(for: me)
         guard let limit, list.isLed(by: me), case .since = takeoverRisk else { return limit }
-        return max(limit, lastMomentWithEnoughPromises(list.standbys.compactMap { fullPromises[$0.normalized] }) ?? limit)
+        return max(
+            limit, lastMomentWithEnoughPromises(list.standbys.compactMap { fullPromises[$0.normalized] }) ?? limit)
     }
 
     package enum Step: Sendable, Hashable {
@@ -221,7 +226,9 @@ package struct WriteAllowance: Sendable, Hashable {
     /// the list with every heartbeat.
     package func eligibleStandbys(among candidates: [MemberName], at now: Moment) -> [MemberName] {
         candidates.filter { name in
-            promiseExpiry(of: name).map { now < $0 - (list.hasStandby(name) ? listWriteReserve : listWriteReserve * 1.5) } ?? false
+            promiseExpiry(of: name).map {
+                now < $0 - (list.hasStandby(name) ? listWriteReserve : listWriteReserve * 1.5)
+            } ?? false
         }
     }
 }

@@ -45,9 +45,11 @@ package struct WriteAllowances: Sendable, Hashable {
 
     // MARK: Heartbeats
 
-    package mutating func beginHeartbeatRound(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion? {
+    package mutating func beginHeartbeatRound(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion?
+    {
         sync.expectResponses(from: now)
-        return key == .sync ? sync.beginHeartbeatRound(at: now, by: me) : successors.beginHeartbeatRound(at: now, by: me)
+        return key == .sync
+            ? sync.beginHeartbeatRound(at: now, by: me) : successors.beginHeartbeatRound(at: now, by: me)
     }
 
     package mutating func recordPromise(by name: MemberName, for span: Duration, sent: Moment) {
@@ -58,7 +60,9 @@ package struct WriteAllowances: Sendable, Hashable {
     /// Records that a member rejected a heartbeat. Returns true if that member's promise not to take over has not
     /// expired yet by the local clock.
     package mutating func recordRefusal(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
-        let revoked = [sync.recordRefusal(by: name, sent: sent, at: now), successors.recordRefusal(by: name, sent: sent, at: now)]
+        let revoked = [
+            sync.recordRefusal(by: name, sent: sent, at: now), successors.recordRefusal(by: name, sent: sent, at: now),
+        ]
         return revoked.contains(true)
     }
 
@@ -72,7 +76,9 @@ package struct WriteAllowances: Sendable, Hashable {
 
     // MARK: Deadlines
 
-    package func writeDeadline(for me: MemberName) -> Moment? { Self.earlier(sync.writeDeadline(for: me), successors.writeDeadline(for: me)) }
+    package func writeDeadline(for me: MemberName) -> Moment? {
+        Self.earlier(sync.writeDeadline(for: me), successors.writeDeadline(for: me))
+    }
 
     package func earliestTakeover(from me: MemberName) -> Moment? {
         Self.earlier(sync.earliestTakeover(from: me), successors.earliestTakeover(from: me))

@@ -65,7 +65,8 @@ package struct DesiredSlots: Sendable, Hashable {
         for member in context.cluster.members where member.name != context.me && !member.tags.isArchiveOnly {
             let isOurs = context.isDownstream(member)
             // A member that cannot be promoted keeps slots only for the replicas that stream from it (HA-266).
-            let isDesired = keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
+            let isDesired =
+                keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
             guard isDesired else { continue }
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
@@ -84,7 +85,8 @@ package struct DesiredSlots: Sendable, Hashable {
     /// Adds the slots of absent members, which are retained for a while in case they return (HA-267).
     private mutating func addRetained(_ context: SlotContext) {
         guard context.tags.isEligibleForPromotion else { return }
-        for name in context.cluster.status.retainedSlots ?? [] where name != context.me.slotName && physical[name] == nil {
+        for name in context.cluster.status.retainedSlots ?? []
+        where name != context.me.slotName && physical[name] == nil {
             physical[name] = DesiredSlot()
         }
     }

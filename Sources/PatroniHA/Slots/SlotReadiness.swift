@@ -36,7 +36,9 @@ package struct SlotReadiness: Sendable, Hashable {
     }
 
     /// Returns the slots in `localSlots` that are not yet known to be safe.
-    package func unverified(_ localSlots: some Sequence<String>) -> [String] { localSlots.filter { !safeSlots.contains($0) }.sorted() }
+    package func unverified(_ localSlots: some Sequence<String>) -> [String] {
+        localSlots.filter { !safeSlots.contains($0) }.sorted()
+    }
 
     /// Returns the logical slots that have just become safe to use. `ownHorizon` is the `catalog_xmin` of this member's
     /// physical slot on the primary. `primary` and `local` hold the `catalog_xmin` of each logical slot on the primary

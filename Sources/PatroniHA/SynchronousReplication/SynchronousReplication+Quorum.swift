@@ -19,7 +19,9 @@ extension SynchronousReplication {
         if !state.isSafe {
             // Clear the standbys in `/sync` if the last `synchronous_standby_names` that was set is not in effect yet.
             // That value might guarantee even less than the current value.
-            guard let requestedNames, requestedNames.isEquivalent(to: inForce) else { return publish([], view, .mismatch) }
+            guard let requestedNames, requestedNames.isEquivalent(to: inForce) else {
+                return publish([], view, .mismatch)
+            }
             return step(for: state.next(), view, goal, names)
         }
         // First resolve any pending write to `/sync` or pending change of `synchronous_standby_names`, because the next
@@ -27,8 +29,12 @@ extension SynchronousReplication {
         if hasPendingWrite { return .publish(view.sync.unversioned, because: .invalidatingPendingWrite) }
         if let requestedNames, !requestedNames.isEquivalent(to: inForce) { return .setNames(requestedNames) }
         let desired = goal.names(state.desiredStandbys.compactMap { names[$0] }, state.goalCount)
-        if requestedNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) { return .setNames(inForce) }
-        if state.hasDesiredNames, requestedNames == nil || !desired.isEquivalent(to: inForce) { return .setNames(desired) }
+        if requestedNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
+            return .setNames(inForce)
+        }
+        if state.hasDesiredNames, requestedNames == nil || !desired.isEquivalent(to: inForce) {
+            return .setNames(desired)
+        }
         return step(for: state.next(), view, goal, names)
     }
 

@@ -55,7 +55,8 @@ package struct SynchronousStatus: Sendable, Hashable {
     package var supportsQuorumCommit: Bool
 
     package init(
-        standbyNames: String, commitLevel: String, position: LSN, streams: [StandbyStream], supportsQuorumCommit: Bool = true
+        standbyNames: String, commitLevel: String, position: LSN, streams: [StandbyStream],
+        supportsQuorumCommit: Bool = true
     ) {
         self.standbyNames = standbyNames
         self.commitLevel = commitLevel
@@ -89,7 +90,10 @@ extension SynchronousReplication {
         let confirming = able.filter { !stalled.contains($0.name.normalized) }
         // In strict mode commits wait in any case, so a stalled standby is better than none.
         let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
-        let (leading, others) = (chosen.filter(\.isEligibleForPromotion).map(\.name), chosen.filter { !$0.isEligibleForPromotion }.map(\.name))
+        let (leading, others) = (
+            chosen.filter(\.isEligibleForPromotion).map(\.name),
+            chosen.filter { !$0.isEligibleForPromotion }.map(\.name)
+        )
         let desired = view.settings.synchronousNodeCount
         guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
         // Standbys that cannot be promoted are used only to fill the required count, because they might be ahead of all
@@ -104,7 +108,8 @@ extension SynchronousReplication {
         guard let end = view.reconnectDeadline, view.now < end else { return [] }
         let names = SynchronousNames(parsing: view.status.standbyNames)?.names ?? []
         return view.members.filter { member in
-            (view.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning && member.tags.canBeSynchronous
+            (view.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning
+                && member.tags.canBeSynchronous
                 && member.isEligibleForPromotion && !present.contains(member.name)
         }
         .map(\.name)
@@ -118,7 +123,8 @@ extension SynchronousReplication {
         for member in members where !isCascading(member, members, streams) {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
-                    name: member.name, priority: member.tags.syncPriority, isEligibleForPromotion: member.isEligibleForPromotion,
+                    name: member.name, priority: member.tags.syncPriority,
+                    isEligibleForPromotion: member.isEligibleForPromotion,
                     syncState: $0.syncState, position: $0.position(view.status.commitLevel) ?? .zero)
             }
             // Use only the member's best replication connection, because a dead connection can remain listed for a

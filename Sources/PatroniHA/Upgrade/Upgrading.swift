@@ -14,11 +14,14 @@ enum Upgrading {
                 return .act(.begin(.demote(.immediateWithoutLock)), because: .hasOldDatabase)
             },
             Rule("let-the-key-go", "The old database must not lead.") { situation in
-                guard task(situation) == .reinitialize, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock) else { return nil }
+                guard task(situation) == .reinitialize, situation.holdsLeaderLock,
+                    !situation.hasPerformed(.releaseLeaderLock)
+                else { return nil }
                 return .act(.releaseLeaderLock, because: .hasOldDatabase)
             },
             Rule("retry-later", "A copy just failed; the same a moment later would fail again.") { situation in
-                guard task(situation) == .reinitialize, let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure)
+                guard task(situation) == .reinitialize, let failure = situation.ruleState.cloneFailure,
+                    let left = situation.remainingBackoff(failure)
                 else { return nil }
                 return .settled(.cloneFailed(failure.reason), again: left)
             },
@@ -26,10 +29,12 @@ enum Upgrading {
                 "copy-anew",
                 "The old database can't follow the new one. It stays until there is something to copy: it may be the last."
             ) { situation in
-                guard task(situation) == .reinitialize, let leader = situation.cluster?.leaderMember, leader.name != situation.me,
+                guard task(situation) == .reinitialize, let leader = situation.cluster?.leaderMember,
+                    leader.name != situation.me,
                     leader.isRunning, leader.role == .primary, leader.connectionURL != nil
                 else { return nil }
-                return .act(.begin(.reinitialize(from: .leader(leader.name))), because: .cloningUpgradedLeader(leader.name))
+                return .act(
+                    .begin(.reinitialize(from: .leader(leader.name))), because: .cloningUpgradedLeader(leader.name))
             },
             Rule("wait", "The new primary is about to start.") { situation in
                 task(situation) == .reinitialize ? .settled(.hasOldDatabase, again: .seconds(1)) : nil
@@ -46,7 +51,9 @@ enum Upgrading {
         guard let cluster = situation.cluster, let upgrade = cluster.upgrade else { return .nothing }
         // Ignore an upgrade plan from before the cluster was re-created.
         if upgrade.isCommitted, cluster.systemIdentifier != upgrade.newIdentifier { return .nothing }
-        let isLeader = situation.isPrimary && situation.holdsLeaderLock && situation.facts.lockRenewal == .held && situation.server.refusal == nil
+        let isLeader =
+            situation.isPrimary && situation.holdsLeaderLock && situation.facts.lockRenewal == .held
+            && situation.server.refusal == nil
         return upgrade.task(own: situation.systemIdentifier, isLeader: isLeader)
     }
 }

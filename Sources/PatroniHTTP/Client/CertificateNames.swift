@@ -68,7 +68,8 @@ extension NIOSSLClientHandler {
             }
             return channel.eventLoop.makeFailedFuture(
                 HTTPFailure.tls(
-                    "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatchErrorCode))"))
+                    "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatchErrorCode))"
+                ))
         }
     }
 }

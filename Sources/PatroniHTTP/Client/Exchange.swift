@@ -83,7 +83,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         // Close the connection on an unsolicited response, because it cannot be trusted with the next request.
         guard var current = progress else { return context.close(promise: nil) }
         current.head = head
-        current.response = HTTPClientResponse(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
+        current.response = HTTPClientResponse(
+            status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
         if current.exchange.maximumBody == nil {
             current.timer?.cancel()
             let rest = StreamingBody(context.channel)
@@ -127,7 +128,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
     private func handleTimeout(_ context: ChannelHandlerContext) {
         guard let target = progress?.exchange.target else { return }
         fail(
-            canSendRequest ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
+            canSendRequest
+                ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
             context)
     }
 

@@ -24,7 +24,8 @@ package final class HTTPTransport: Sendable {
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
         acceptsAddressCertificates: Bool = false, hosts: HostCache = .shared,
-        time: any TimeSource = SystemTime(), logger: Logger? = nil, checkingFilesEvery fileCheckInterval: Duration = .seconds(10),
+        time: any TimeSource = SystemTime(), logger: Logger? = nil,
+        checkingFilesEvery fileCheckInterval: Duration = .seconds(10),
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
@@ -129,7 +130,8 @@ package final class HTTPTransport: Sendable {
     /// Adds the reason why a certificate was rejected.
     private func explained(_ failure: HTTPFailure, _ request: HTTPRequest) async -> HTTPFailure {
         guard case .tls(let text) = failure, text.contains(TLSErrorMessages.certificateRefused),
-            let reason = await ServerCertificateInspector.rejectionReason(request.url, addresses: addresses, at: time.wallTime)
+            let reason = await ServerCertificateInspector.rejectionReason(
+                request.url, addresses: addresses, at: time.wallTime)
         else { return failure }
         return .tls("\(request.target): \(reason) (\(TLSErrorMessages.certificateRefused))")
     }

@@ -41,9 +41,14 @@ package final class HostCache: Sendable {
             let now = NIODeadline.now()
             entries = entries.filter { $0.value.running != nil || $0.value.expiry > now }
             let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
-            let lookup = Lookup(start: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
+            let lookup = Lookup(
+                start: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
             let code = DedicatedThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
-            if code == 0 { entries[host, default: Entry()].running = lookup } else { promise.succeed(lookup.previousAddresses) }
+            if code == 0 {
+                entries[host, default: Entry()].running = lookup
+            } else {
+                promise.succeed(lookup.previousAddresses)
+            }
             return lookup
         }
     }

@@ -24,7 +24,9 @@ enum TLSErrorMessages {
     /// Returns an explanation that includes the original error code, so that administrators can search for it.
     static func explain(_ error: any Error) -> String {
         let text = "\(error)"
-        guard let (word, meaning) = explanations.first(where: { text.contains($0.0) }) else { return "TLS failed: \(text)" }
+        guard let (word, meaning) = explanations.first(where: { text.contains($0.0) }) else {
+            return "TLS failed: \(text)"
+        }
         return "\(meaning) (\(word))"
     }
 }
@@ -38,7 +40,9 @@ enum ServerCertificateInspector {
             let (host, port) = Endpoint.split(String(place), defaultPort: 443),
             let certificate = await fetchCertificate(from: addresses[host] ?? host, port, name: host)
         else { return nil }
-        if let problem = CertificateValidity(certificate).problem(at: now), !CertificateValidity(certificate).isValid(at: now) {
+        if let problem = CertificateValidity(certificate).problem(at: now),
+            !CertificateValidity(certificate).isValid(at: now)
+        {
             return "its certificate \(problem)"
         }
         return "its certificate is not signed by a trusted authority: is the CA certificate the right one?"

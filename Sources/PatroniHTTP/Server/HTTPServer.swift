@@ -81,7 +81,9 @@ package actor HTTPServer {
         let current = await Self.stamps(before)
         // Read the settings again, because they might have changed during the await above. They cannot change after
         // this point, because the rest of the method does not suspend.
-        guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else { return current }
+        guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else {
+            return current
+        }
         do throws(ServerFailure) {
             settings.tls = try ServerTLS(tls)
             state.use(settings)

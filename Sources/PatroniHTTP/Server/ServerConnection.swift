@@ -145,7 +145,9 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private func add(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
         guard case .reading(var incoming) = phase else { return }
-        if incoming.body.readableBytes + piece.readableBytes > settings.limits.maximumBodySize { return refuse(413, context) }
+        if incoming.body.readableBytes + piece.readableBytes > settings.limits.maximumBodySize {
+            return refuse(413, context)
+        }
         phase = .waiting
         incoming.body.writeImmutableBuffer(piece)
         phase = .reading(incoming)

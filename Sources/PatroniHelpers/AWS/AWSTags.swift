@@ -56,7 +56,8 @@ struct AWSTags: Sendable {
         while true {
             let result: ProgramResult
             do throws(ProgramError) {
-                result = try await ProgramRun([executable, "ec2", "--region", instance.region] + arguments).result(by: end)
+                result = try await ProgramRun([executable, "ec2", "--region", instance.region] + arguments).result(
+                    by: end)
             } catch { throw .program(error) }
             if result.isSuccess { return result.output }
             // These statuses indicate invalid arguments or missing credentials, so a retry would fail in the same way.

@@ -20,7 +20,8 @@ final class CitusWorker {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, lease: LeaseStatus, citus: CitusDependencies?, peers: any PeerClient, time: any TimeSource,
+        config: ActiveConfiguration, lease: LeaseStatus, citus: CitusDependencies?, peers: any PeerClient,
+        time: any TimeSource,
         log: Logger
     ) {
         self.config = config

@@ -49,7 +49,8 @@ final class StateFiles {
     /// Writes the files that are out of date. Nothing is written before the database exists, because initdb requires an empty
     /// directory (CFG-288).
     func save() async {
-        guard case .initialized = postgres.latest.directory, memory.role != .uninitialized, !jobs.isRewritingDataDirectory
+        guard case .initialized = postgres.latest.directory, memory.role != .uninitialized,
+            !jobs.isRewritingDataDirectory
         else { return }
         if cluster.current?.configuration != nil { await config.saveDynamicCopy() }
         if lease.current.hasHadOtherMembers == true, !hasPeerMarker {

@@ -56,7 +56,8 @@ final class ActionExecutor {
     private var now: Moment { time.now }
 
     /// Executes `action` and returns its result for the rules.
-    func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async -> StepResult
+    func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async
+        -> StepResult
     {
         if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.text(me))") }
         switch action {
@@ -108,7 +109,8 @@ final class ActionExecutor {
         case .clearFailoverRequest: reason == .requestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .begin(let job): job.isDemotion || reason.isWarning ? .warning : .info
-        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .createInitializeKey, .writeInitialize,
+        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .createInitializeKey,
+            .writeInitialize,
             .restoreConfiguration, .recordHistory, .announceRole, .assumeInitialRole, .resumeReplay:
             nil
         }

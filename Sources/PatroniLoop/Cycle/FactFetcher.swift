@@ -41,7 +41,8 @@ final class FactFetcher {
         case .failsafe(let members, let deadline): return await failsafeService.check(members, by: deadline)
         case .leaderReachability(let leader, let names):
             let members = names.compactMap(cluster.lastKnownMember)
-            return .membersReachingLeader(await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
+            return .membersReachingLeader(
+                await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
         case .liveness: return .liveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
         case .upstream(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)

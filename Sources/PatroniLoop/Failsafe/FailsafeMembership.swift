@@ -41,7 +41,8 @@ final class FailsafeMembership {
     /// The input for the failsafe rules.
     var view: FailsafeView {
         var view = FailsafeView(
-            peers: requiredMembers, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: startedAt)
+            peers: requiredMembers, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: startedAt
+        )
         if !steppedDown.isEmpty { view.steppedDownMembers = steppedDown }
         return view
     }
@@ -79,7 +80,8 @@ final class FailsafeMembership {
     /// are required from this call on, because the write might take effect without a response.
     func beginUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
-        let members = map.nextMap(state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
+        let members = map.nextMap(
+            state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
         if members == map.confirmedMembers { return nil }
         map.recordWrite(members, .unknown(DCSError(.unreachable, "it is being written")))
         return members

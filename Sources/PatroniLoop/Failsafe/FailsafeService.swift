@@ -25,7 +25,8 @@ final class FailsafeService {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, failsafe: FailsafeMembership, observations: ObservationBuilder,
-        publisher: StatusPublisher, board: StatusBoard, wakeUp: WakeUpSignal, peers: any PeerClient, time: any TimeSource,
+        publisher: StatusPublisher, board: StatusBoard, wakeUp: WakeUpSignal, peers: any PeerClient,
+        time: any TimeSource,
         log: Logger
     ) {
         self.config = config

@@ -72,7 +72,9 @@ final class HeartbeatService {
     /// A leader continues until the DCS has accepted a list on which no standby can seal, even if the settings have changed. A
     /// standby might have older settings, or might have taken over already.
     private var isNeeded: Bool {
-        if lease.allowsWrites { return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isActive }
+        if lease.allowsWrites {
+            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isActive
+        }
         return takeoverLists.isSealedFailoverActive && leaderMonitor.leader != nil
     }
 
@@ -177,7 +179,10 @@ final class HeartbeatService {
         let allowances = allowances
         fencing.scheduleSuspension()
         let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverKey == .sync
-        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isEarlyTakeoverPossible && !isSyncInUse { rewriteSyncKey() }
+        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isEarlyTakeoverPossible && !isSyncInUse
+        {
+            rewriteSyncKey()
+        }
         updateSuccessors(force: allowances.successors.step(at: now, me) != .allowWrites)
         if allowances.mustSuspend(at: now, me) { await suspension.suspend() } else { await suspension.resume() }
         await suspension.verify()
@@ -203,14 +208,16 @@ final class HeartbeatService {
         guard list.leader != nil || settings.takeoverKey == .successors, lease.allowsWrites else { return }
         fencing.refreshDeadlines(isSuspended: suspension.isInEffect)
         // If the list has changed its owner or was deleted since a heartbeat carried it, a successor might have taken over.
-        let isUnclaimed = lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.successor(of: me, in: list) == nil
+        let isUnclaimed =
+            lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.successor(of: me, in: list) == nil
         let desired = takeoverLists.desiredSuccessors
         guard list.isLed(by: me) || isUnclaimed, force || desired != list.with(nil), !isWritingSuccessors else {
             return
         }
         isWritingSuccessors = true
         Task {
-            let outcome = await takeoverLists.writeSuccessors(desired, replacing: list, by: now + list.silenceTimeout / 2)
+            let outcome = await takeoverLists.writeSuccessors(
+                desired, replacing: list, by: now + list.silenceTimeout / 2)
             isWritingSuccessors = false
             if outcome == .conflict { wakeUp.wake(.dcs) }
             await listWasWritten(desired, outcome, isolation: isolation)

@@ -67,7 +67,8 @@ final class TakeoverLists {
 
     /// `start` is when the read of `state` began.
     func observe(_ state: Cluster, requestedAt start: Moment) {
-        allowances.observe(state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
+        allowances.observe(
+            state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
     /// Adopts the older lists of a restored DCS. No standby can take over on a version that has been lost, and an older list was
@@ -79,7 +80,9 @@ final class TakeoverLists {
         }
     }
 
-    func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) { allowances.recordWrite(list, outcome, receivedAt: now) }
+    func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) {
+        allowances.recordWrite(list, outcome, receivedAt: now)
+    }
 
     func recordLockHeld(at requestTime: Moment) { allowances.recordLockHeld(at: requestTime) }
 

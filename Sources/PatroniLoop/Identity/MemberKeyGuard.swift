@@ -59,7 +59,9 @@ final class MemberKeyGuard {
 
     /// Writes the member key, unless it belongs to another agent.
     func write(_ member: Member, by deadline: Moment) async -> WriteOutcome {
-        guard let value = detector.memberToPublish(member, replacing: cluster.current?.member(me)) else { return .conflict }
+        guard let value = detector.memberToPublish(member, replacing: cluster.current?.member(me)) else {
+            return .conflict
+        }
         let outcome = await dcs.publishMember(value.json, by: deadline)
         if outcome.isWritten { detector.recordWrite() }
         return outcome

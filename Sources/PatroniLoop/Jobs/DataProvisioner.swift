@@ -101,7 +101,8 @@ final class DataProvisioner {
 
     /// Whether the data directory contains the cluster from before a major upgrade.
     var hasPreUpgradeData: Bool {
-        guard let plan = cluster.lastWithLeader?.upgrade, case .initialized(let control) = postgres.latest.directory else {
+        guard let plan = cluster.lastWithLeader?.upgrade, case .initialized(let control) = postgres.latest.directory
+        else {
             return false
         }
         return plan.task(own: control.systemIdentifier, isLeader: false) == .reinitialize

@@ -138,7 +138,9 @@ final class JobRunner {
     private func finish(_ id: Int, with outcome: JobOutcome, isolation: isolated any Actor = #isolation) {
         guard let running, running.id == id else { return }
         let job = running.job
-        if case .failed(let reason) = outcome { log.error("\(memory.current.reportedJob(for: job).name) failed: \(reason)") }
+        if case .failed(let reason) = outcome {
+            log.error("\(memory.current.reportedJob(for: job).name) failed: \(reason)")
+        }
         let duration = now - (jobs.current?.since ?? now)
         flightRecord.record(.ended(job, outcome, took: duration))
         lostWALReporter.check(after: job, duration: duration)

@@ -137,10 +137,12 @@ final class Promoter {
         }
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
-        let sync = (lease.current.raceSnapshot?.sync ?? cluster.current?.sync ?? .none).publishable(isReady: syncPlanner.hasPreparedNames)
+        let sync = (lease.current.raceSnapshot?.sync ?? cluster.current?.sync ?? .none).publishable(
+            isReady: syncPlanner.hasPreparedNames)
         return .noInterveningLeader(
             Promotion.SynchronousInputs(
-                me: me, settings: settings, sync: sync, supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000)
+                me: me, settings: settings, sync: sync,
+                supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000)
         )
     }
 
@@ -152,7 +154,9 @@ final class Promoter {
         var state = initial
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
-            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isEarlyTakeoverPossible { return nil }
+            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isEarlyTakeoverPossible {
+                return nil
+            }
             guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
             let own = takeoverLists.desiredSuccessors
             let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsDeadline())
@@ -186,7 +190,8 @@ final class Promoter {
 
     private func setInitialNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else {
-            return await syncReplication.restoreConfiguredNames() ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
+            return await syncReplication.restoreConfiguredNames()
+                ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
             // The configuration of a standby that was found running cannot be written until its upstream has been set once.

@@ -84,7 +84,8 @@ final class LeaseFile {
     private var desiredContent: PersistedLease? {
         guard let expiry = lease.expiry, lease.current.currentLease != distrustedClaim,
             case .initialized = postgres.latest.directory,
-            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil, !takeoverLists.allowances.isEarlyTakeoverPossible
+            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil,
+            !takeoverLists.allowances.isEarlyTakeoverPossible
         else { return nil }
         return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.requiredMembers)
     }

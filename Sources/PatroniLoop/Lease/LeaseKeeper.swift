@@ -117,7 +117,9 @@ final class LeaseKeeper {
         let ttl = settings.ttl
         let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
         // The response is void if the lease was abandoned while the request was in flight.
-        guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
+        guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else {
+            return (.lostTo(nil), .none)
+        }
         switch outcome {
         case .held:
             if case .sync(let state, let sealed, _)? = takeover { update { $0.recordTakeover(state, from: sealed) } }
@@ -187,7 +189,8 @@ final class LeaseKeeper {
 
     /// Extends the lease if all members have accepted this leader. The extension is counted from the start of `attempt`.
     func extend(
-        with responses: FailsafeResponses, to attempt: LeaderLease.LockRequest, isolation: isolated any Actor = #isolation
+        with responses: FailsafeResponses, to attempt: LeaderLease.LockRequest,
+        isolation: isolated any Actor = #isolation
     ) -> Lease {
         update { [now, settings] in $0.record(responses, for: attempt, at: now, settings) }
     }

@@ -24,7 +24,8 @@ enum Takeover: Sendable {
             self = .sync(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
             let sealed = cluster.sealedSyncState(including: me).publishable(isReady: hasStandbyNames)
-            let terms = Promotion.SynchronousInputs(me: me, settings: settings, sync: sealed, supportsQuorumCommit: true)
+            let terms = Promotion.SynchronousInputs(
+                me: me, settings: settings, sync: sealed, supportsQuorumCommit: true)
             self = .sync(terms.nextSync, sealed: sealed, version: version)
         }
     }

@@ -35,7 +35,9 @@ final class UpgradeActivator {
         try await upgrader.activateUpgradedCluster()
         await applier.reload()
         stateFiles.invalidate()
-        guard let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline()), let identifier = state.systemIdentifier else {
+        guard let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline()),
+            let identifier = state.systemIdentifier
+        else {
             return
         }
         if state.initialize.identifier != identifier {
@@ -52,7 +54,8 @@ final class UpgradeActivator {
     /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable. Throws
     /// if the required binaries are not installed.
     func findUpgradedBinaries() async throws(JobFailure) -> FilePath? {
-        guard let state = cluster.current, let plan = state.upgrade, plan.isCommitted, state.systemIdentifier == plan.newIdentifier
+        guard let state = cluster.current, let plan = state.upgrade, plan.isCommitted,
+            state.systemIdentifier == plan.newIdentifier
         else { return nil }
         return try await upgrader.findBinaries(plan.request, by: now + .seconds(20))
     }

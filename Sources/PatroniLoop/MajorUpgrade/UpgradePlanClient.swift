@@ -60,7 +60,8 @@ final class UpgradePlanClient {
 
     /// Marks the upgrade as failed before its commit point. A member that has lost the leader lock leaves the plan to its successor.
     func reportFailure(_ reason: String) async {
-        guard JobToken.current.reasonToAbort(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.needsConversion,
+        guard JobToken.current.reasonToAbort(at: now, asPrimary: true) == nil, let plan = try? await read(),
+            plan.needsConversion,
             plan.leader == me
         else { return }
         _ = await dcs.writeUpgrade(plan.failed(reason), over: plan, by: lease.dcsDeadline())

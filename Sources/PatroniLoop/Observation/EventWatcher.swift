@@ -58,7 +58,8 @@ final class EventWatcher {
             if cluster.current?.hasMember(name) != true { return wakeUp.wake(.member) }
             // The leader's member key is irrelevant while this replica is streaming from the leader.
             let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
-            let tracksStandbys = (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
+            let tracksStandbys =
+                (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
             // The other member might also have lost contact with the leader, or might have sealed.
             let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
             guard isAwaitedLeader || tracksStandbys || isLeaderSuspect else { return }

@@ -63,7 +63,8 @@ final class ObservationBuilder {
         var observation = Observation(
             now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, dcs: view,
             lastClusterWithLeader: cluster.lastWithLeader, directory: server.directory, server: server.status,
-            timelineOrigin: server.timelineOrigin, job: ignoringJob ? nil : jobs.current, lease: lease.current.currentLease,
+            timelineOrigin: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
+            lease: lease.current.currentLease,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
             missingSlots: server.missingSlots, isShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
         observation.streamingObstacle = walReceiver.obstacle

@@ -79,7 +79,9 @@ final class SyncReplicationManager {
             guard settings.managesSynchronousStandbys || !state.sync.isEmpty || syncPlanner.hasAttemptedChange else {
                 return await restoreConfiguredNames() ? nil : .seconds(1)
             }
-            if settings.isSynchronous, takeoverLists.allowances.successors.isEarlyTakeoverPossible { return .milliseconds(100) }
+            if settings.isSynchronous, takeoverLists.allowances.successors.isEarlyTakeoverPossible {
+                return .milliseconds(100)
+            }
             guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
                 return postgres.retryDelay(loopWait: settings.loopWait)
             }

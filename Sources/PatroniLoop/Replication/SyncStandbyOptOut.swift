@@ -41,7 +41,8 @@ final class SyncStandbyOptOut {
     /// `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because PostgreSQL keeps running.
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
-            config.local.tags.canBeSynchronous, postgres.status.running != nil, isSynchronousStandby(in: cluster.current)
+            config.local.tags.canBeSynchronous, postgres.status.running != nil,
+            isSynchronousStandby(in: cluster.current)
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2

@@ -32,7 +32,9 @@ package struct AgentBackend: APIBackend {
 
     package func flightLog() async -> FlightLog { await agent.flightLog }
 
-    package func divergedWALRecords() async -> [DivergedWAL] { await ports.server.lostWAL.divergedWALRecords(by: ports.time.now + .seconds(5)) }
+    package func divergedWALRecords() async -> [DivergedWAL] {
+        await ports.server.lostWAL.divergedWALRecords(by: ports.time.now + .seconds(5))
+    }
 
     package func lostChanges() async -> [LostChanges] {
         await ports.server.lostWAL.lostChanges(by: ports.time.now + .seconds(50))
@@ -95,7 +97,9 @@ package struct AgentBackend: APIBackend {
     package func handle(_ notice: CitusWorkerNotification) async { await agent.handleCitusNotice(notice) }
     package func simulateFailure() async -> String? { await agent.startDrill() }
 
-    package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent { await agent.handleFailsafe(notice) }
+    package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent {
+        await agent.handleFailsafe(notice)
+    }
     package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         await agent.handleHeartbeat(from: leader, version: version)
     }

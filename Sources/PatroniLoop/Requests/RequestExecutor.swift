@@ -61,7 +61,8 @@ final class RequestExecutor {
     /// Returns false if a restart is already scheduled.
     func scheduleRestart(_ request: RestartRequest, at dueTime: ScheduledTime) -> Bool {
         requests.schedule(
-            ScheduledRestart(at: dueTime, request: request, postmasterStartTime: postgres.status.running?.postmasterStart))
+            ScheduledRestart(
+                at: dueTime, request: request, postmasterStartTime: postgres.status.running?.postmasterStart))
     }
 
     /// Returns why a reinitialization must not delete the data, so that the operator receives the reason. The job checks again.

@@ -59,7 +59,8 @@ final class CycleReporter {
 
     /// Adds a finished cycle to the flight record if it has changed something.
     func record(
-        _ record: CycleRecord, of cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
+        _ record: CycleRecord, of cycle: DecisionCycle, endedWith reason: Reason,
+        isolation: isolated any Actor = #isolation
     ) {
         var record = record
         record.took = now - record.began
@@ -71,7 +72,9 @@ final class CycleReporter {
     }
 
     /// While the cluster has no leader, reports why each member cannot be promoted.
-    private func reportElection(in cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
+    private func reportElection(
+        in cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
+    ) {
         if case .cluster(let state) = cycle.observation.dcs, !state.isUnlocked {
             return flightRecord.recordElection(nil)
         }

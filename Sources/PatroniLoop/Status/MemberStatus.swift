@@ -50,7 +50,8 @@ final class MemberStatus {
     /// The last common timeline, if this member and the cluster have each begun a different timeline with the same number.
     var sharedTimeline: Timeline? {
         if cluster.current?.leader?.name == me { return nil }
-        return memory.current.conflictingHistoryRow(in: cluster.current, me: me, timelineOrigin: postgres.latest.timelineOrigin)?.timeline
+        return memory.current.conflictingHistoryRow(
+            in: cluster.current, me: me, timelineOrigin: postgres.latest.timelineOrigin)?.timeline
     }
 
     /// The member key is refreshed during long jobs, but the WAL positions of a server that is being stopped or cloned are

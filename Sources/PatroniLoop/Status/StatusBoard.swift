@@ -75,9 +75,11 @@ final class StatusBoard {
             pendingRestartReason: server.pendingRestart.isEmpty ? nil : server.pendingRestart,
             scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
             dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.published,
-            failsafeUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }.max(),
+            failsafeUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }
+                .max(),
             tags: Tags(config.local.tags.published), leaderUntil: lease.expiry,
-            nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.stepDownReason != nil)
+            nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
+            hasWatchdogFailed: leaseGuard.stepDownReason != nil)
         snapshot.programVersion = .current
         snapshot.conditions = server.conditions
         snapshot.slotProblems = server.slotProblems

@@ -179,7 +179,8 @@ final class StatusPublisher {
     /// over, so that it does not overwrite another leader's position.
     private var leaderLSN: LSN? {
         postgres.primaryLSN
-            ?? (memory.role == .standbyLeader && lease.current.raceSnapshot == nil ? postgres.status.running?.position : nil)
+            ?? (memory.role == .standbyLeader && lease.current.raceSnapshot == nil
+                ? postgres.status.running?.position : nil)
     }
 
     /// Publishes the members that must accept this leader in failsafe mode. Other members are not allowed to take over (HA-212).

@@ -24,7 +24,8 @@ package struct SlotRequirements: Sendable {
     package var mayDropSlotsHoldingBackVacuum: Bool
 
     package init(
-        cluster: Cluster, me: MemberName, tags: Tags, settings: ClusterSettings, isLeader: Bool, mayDropSlotsHoldingBackVacuum: Bool
+        cluster: Cluster, me: MemberName, tags: Tags, settings: ClusterSettings, isLeader: Bool,
+        mayDropSlotsHoldingBackVacuum: Bool
     ) {
         self.cluster = cluster
         self.me = me

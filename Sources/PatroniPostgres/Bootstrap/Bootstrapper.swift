@@ -58,7 +58,9 @@ struct Bootstrapper {
     private func createCluster(_ settings: BootstrapSettings) async throws(JobFailure) {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
-        if await offPool({ [directory = instance.settings.dataDirectory] in IncompleteDataDirectory.isAbandoned(directory) }) {
+        if await offPool({ [directory = instance.settings.dataDirectory] in
+            IncompleteDataDirectory.isAbandoned(directory)
+        }) {
             // The unfinished clone belongs to a cluster that apparently no longer exists, and initdb needs an empty directory.
             await setAsideFailedBootstrap()
         }

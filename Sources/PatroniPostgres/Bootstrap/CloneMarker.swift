@@ -24,7 +24,9 @@ struct CloneMarker: Sendable, Hashable {
         return CloneMarker(
             directories: text.splitAtLineFeeds().compactMap { line in
                 let parts = line.split(separator: " ", maxSplits: 1)
-                guard parts.count == 2, let kind = ExternalDirectory.Kind(rawValue: String(parts[0])) else { return nil }
+                guard parts.count == 2, let kind = ExternalDirectory.Kind(rawValue: String(parts[0])) else {
+                    return nil
+                }
                 return ExternalDirectory(kind: kind, path: FilePath(String(parts[1])))
             })
     }

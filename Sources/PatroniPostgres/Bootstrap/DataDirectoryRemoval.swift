@@ -115,7 +115,9 @@ package enum DataDirectoryRemoval {
     /// Renames the control file so that the directory is no longer a valid cluster. An interrupted removal then resumes
     /// after a restart, and PostgreSQL cannot start from the remaining files.
     private static func markForRemoval(_ path: FilePath) throws(FileError) {
-        let (control, mark) = (path.appending("global/pg_control"), path.appending(IncompleteDataDirectory.removalMarker))
+        let (control, mark) = (
+            path.appending("global/pg_control"), path.appending(IncompleteDataDirectory.removalMarker)
+        )
         if FileReading.exists(control) { return try DurableFile.move(control, to: mark) }
         let isEmpty = try FileReading.names(in: path).allSatisfy { $0.hasPrefix(".") }
         if isEmpty || FileReading.exists(mark) { return }
@@ -140,7 +142,8 @@ package enum DataDirectoryRemoval {
         let global = path.appending("global")
         for name in try FileReading.names(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }
         if try FileReading.kind(global, followsLinks: false) == .directory {
-            for name in try FileReading.names(in: global) where "global/\(name)" != IncompleteDataDirectory.removalMarker {
+            for name in try FileReading.names(in: global)
+            where "global/\(name)" != IncompleteDataDirectory.removalMarker {
                 try FileTree.remove(global.appending(name))
             }
         }

@@ -127,7 +127,9 @@ package struct ClusterOnDisk: Sendable, Hashable {
     /// from `version`.
     func uses(_ directory: ExternalDirectory, version: Int?) -> Bool {
         if directory.kind == .tablespace, let version, let own = self.version, version != own { return false }
-        guard let place = FileReading.realPath(directory.path), let directories = try? ExternalDirectory.all(of: dataDirectory) else {
+        guard let place = FileReading.realPath(directory.path),
+            let directories = try? ExternalDirectory.all(of: dataDirectory)
+        else {
             return false
         }
         return directories.contains { $0.kind == directory.kind && FileReading.realPath($0.path) == place }

@@ -53,11 +53,13 @@ struct PointInTimeRecovery: Sendable {
 
     private func launchConfiguration(_ options: Parameters) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration, options: options.sorted)
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration,
+            options: options.sorted)
     }
 
     private func replay(_ options: Parameters) async throws(JobFailure) {
-        let launch = launchConfiguration(options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
+        let launch = launchConfiguration(
+            options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
         let postmaster: Postmaster
         do throws(PostmasterError) {
             postmaster = try await Postmaster.start(launch, binaries: binaries, time: time)

@@ -18,7 +18,8 @@ extension ReplicaCreation {
             }
         }
         for argument in arguments where argument.hasPrefix("--waldir=") {
-            directories.append(ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
+            directories.append(
+                ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
         }
         let (data, all) = (server.files.dataDirectory, directories)
         return await offPool { () -> [String] in
@@ -28,7 +29,8 @@ extension ReplicaCreation {
             // Keep the directories that an earlier clone recorded in the marker file, because a method with `keep_data`
             // resumes that clone.
             let earlier = CloneMarker.read(data)?.directories ?? []
-            let record = CloneMarker(directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
+            let record = CloneMarker(
+                directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
                 // The parent directory is created as pg_basebackup would create it. This is skipped for root, because
                 // the server's user would not own the directory.
@@ -56,8 +58,12 @@ extension ReplicaCreation {
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
             let login = ConnectionString(to: source, as: user, database: server.settings.database)
-            guard let rows = try? await SQLConnection.queryOnce(login, query, by: deadline, time: time) else { continue }
-            return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map { Self.mappedLocation(of: $0, arguments) }
+            guard let rows = try? await SQLConnection.queryOnce(login, query, by: deadline, time: time) else {
+                continue
+            }
+            return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map {
+                Self.mappedLocation(of: $0, arguments)
+            }
         }
         logger.debug("the source doesn't tell where its tablespaces are")
         return []

@@ -38,7 +38,8 @@ package struct ReplicaCreation: Sendable {
 
     /// In a standby cluster, the methods listed in `standby_cluster` take precedence.
     package init(
-        _ server: LocalServer, _ binaries: PostgresBinaries, in standbyCluster: StandbyClusterSource? = nil, logger: Logger,
+        _ server: LocalServer, _ binaries: PostgresBinaries, in standbyCluster: StandbyClusterSource? = nil,
+        logger: Logger,
         time: any TimeSource = SystemTime()
     ) {
         self.server = server
@@ -133,7 +134,8 @@ package struct ReplicaCreation: Sendable {
             let result = try await runTool(binaries.path(.baseBackup), arguments, environment)
             switch result {
             case .success(let result) where result.isSuccess: return nil
-            case .success(let result): failure = "pg_basebackup ended with \(result.termination): \(result.errorSummary)"
+            case .success(let result):
+                failure = "pg_basebackup ended with \(result.termination): \(result.errorSummary)"
             case .failure(let error): failure = error.description
             }
             logger.error("Error when fetching backup: \(failure)")
@@ -217,7 +219,8 @@ package struct ReplicaCreation: Sendable {
 
     private func removeData() async throws(ReplicaCreationError) {
         do throws(RemovalError) {
-            let outcome = try await DataDirectoryRemoval.remove(server.files.dataDirectory, version: server.version / 10000)
+            let outcome = try await DataDirectoryRemoval.remove(
+                server.files.dataDirectory, version: server.version / 10000)
             for warning in outcome.warnings { logger.warning("\(warning)") }
         } catch { throw .removal(error) }
     }

@@ -61,6 +61,7 @@ extension Endpoint {
     /// This endpoint with a host name that does not resolve.
     fileprivate var hidden: Endpoint { Endpoint(host: host + Self.hiddenSuffix, port: port) }
     fileprivate var unhidden: Endpoint {
-        host.hasSuffix(Self.hiddenSuffix) ? Endpoint(host: String(host.dropLast(Self.hiddenSuffix.count)), port: port) : self
+        host.hasSuffix(Self.hiddenSuffix)
+            ? Endpoint(host: String(host.dropLast(Self.hiddenSuffix.count)), port: port) : self
     }
 }

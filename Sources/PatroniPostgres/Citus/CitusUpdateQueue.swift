@@ -85,7 +85,8 @@ struct CitusUpdateQueue: Sendable {
     mutating func finish(_ update: Update, isOpen: Bool, at now: Moment) {
         updates.removeAll { $0.id == update.id }
         transaction =
-            isOpen ? OpenTransaction(group: update.desired.group, deadline: now + (update.notice?.timeout ?? .zero)) : nil
+            isOpen
+            ? OpenTransaction(group: update.desired.group, deadline: now + (update.notice?.timeout ?? .zero)) : nil
     }
 
     /// Records that the agent or the server rolled back the transaction.

@@ -42,7 +42,8 @@ struct ConnectionRace {
             runningAttempts.append(PendingConnection(handle: handle))
             let timeSlice = (deadline - now) / (unstartedAttempts.count + 1)
             nextAttemptTime =
-                now + min(timeSlice, next["connect_timeout"].flatMap { Int($0) }.map { .seconds(max(2, $0)) } ?? timeSlice)
+                now
+                + min(timeSlice, next["connect_timeout"].flatMap { Int($0) }.map { .seconds(max(2, $0)) } ?? timeSlice)
         }
         if runningAttempts.isEmpty { throw combinedError }
         return unstartedAttempts.isEmpty ? deadline : min(deadline, nextAttemptTime)

@@ -327,7 +327,9 @@ extension SQLConnection {
             default: failure = failure ?? handle.error(result)
             }
         }
-        if wasCancelled { throw failure?.isConnectionUnusable == true ? .connectionLost(handle.lastErrorMessage) : .cancelled }
+        if wasCancelled {
+            throw failure?.isConnectionUnusable == true ? .connectionLost(handle.lastErrorMessage) : .cancelled
+        }
         if let failure { throw failure }
         if PQstatus(handle.pgConn) == CONNECTION_BAD { throw .connectionLost(handle.lastErrorMessage) }
         return last

@@ -69,7 +69,9 @@ package final class ServerConnections {
         by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {
         if let maintenance {
-            do throws(SQLError) { return try await body(maintenance) } catch { if error != .alreadyClosed { throw error } }
+            do throws(SQLError) { return try await body(maintenance) } catch {
+                if error != .alreadyClosed { throw error }
+            }
         }
         return try await body(maintenanceConnection(by: deadline))
     }

@@ -23,7 +23,8 @@ struct DataDirectoryPreparer {
     func correctPermissions() async throws(JobFailure) {
         let directory = instance.settings.dataDirectory
         do throws(DataDirectoryAccessError) {
-            let correction = try await offPool { () throws(DataDirectoryAccessError) -> DataDirectoryAccess.Correction? in
+            let correction = try await offPool {
+                () throws(DataDirectoryAccessError) -> DataDirectoryAccess.Correction? in
                 defer { DataDirectoryAccess.correctAgentFiles(in: directory) }
                 return try DataDirectoryAccess.correct(directory)
             }

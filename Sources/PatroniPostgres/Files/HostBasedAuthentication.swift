@@ -24,7 +24,8 @@ enum HostBasedAuthentication {
     /// Quotes a role name if necessary. An unquoted name could be read as a keyword, list, group, file or regular
     /// expression. The format cannot escape a line break, so a name that contains one matches no role.
     private static func quotedRole(_ name: String) -> String {
-        name != "all" && SQLQuoting.identifierIfNeeded(name) == name ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
+        name != "all" && SQLQuoting.identifierIfNeeded(name) == name
+            ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
     }
 }
 

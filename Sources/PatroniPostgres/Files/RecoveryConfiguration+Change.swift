@@ -57,7 +57,9 @@ extension RecoveryConfiguration {
         var reload: [String] = isFirstCheck ? ["this server was found running"] : []
         var restart: [String] = []
         for row in running.parameters where comparedSettings.contains(row.name.lowercased()) {
-            guard !isConfiguredExternally(row, desired, server), let difference = difference(row, desired, running, server) else {
+            guard !isConfiguredExternally(row, desired, server),
+                let difference = difference(row, desired, running, server)
+            else {
                 continue
             }
             if row.needsRestart { restart.append(difference) } else { reload.append(difference) }
@@ -66,8 +68,12 @@ extension RecoveryConfiguration {
         return reload.isEmpty ? .none : .reload(because: reload)
     }
 
-    private static func isConfiguredExternally(_ row: RunningParameter, _ desired: RecoverySettings, _ server: LocalServer) -> Bool {
-        guard externallyConfigurableSettings.contains(row.name), desired.parameters[row.name] == nil else { return false }
+    private static func isConfiguredExternally(
+        _ row: RunningParameter, _ desired: RecoverySettings, _ server: LocalServer
+    ) -> Bool {
+        guard externallyConfigurableSettings.contains(row.name), desired.parameters[row.name] == nil else {
+            return false
+        }
         return row.sourceFile != server.files.configuration.string
             && row.sourceFile != server.files.automaticConfiguration.string
     }

@@ -32,7 +32,9 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     static func pending(in files: ServerFiles) -> RecoveryTarget? {
         let isStandby = FileReading.exists(files.standbySignal)
         let isRecovery = FileReading.exists(files.recoverySignal)
-        guard isRecovery || isStandby && FileReading.exists(files.dataDirectory.appending("backup_label")) else { return nil }
+        guard isRecovery || isStandby && FileReading.exists(files.dataDirectory.appending("backup_label")) else {
+            return nil
+        }
         let texts = [files.configuration, files.automaticConfiguration].compactMap {
             try? FileReading.text($0, limit: ServerFileWriter.maximumFileSize)
         }

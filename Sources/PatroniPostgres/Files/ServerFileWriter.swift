@@ -61,7 +61,8 @@ package struct ServerFileWriter: Sendable {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
-            [files.configuration] + files.restoreSources(of: files.baseConfiguration) + files.restoreSources(of: files.configuration)
+            [files.configuration] + files.restoreSources(of: files.baseConfiguration)
+            + files.restoreSources(of: files.configuration)
         for path in all where FileReading.exists(path) {
             // A file that includes the base configuration cannot serve as the base configuration.
             if try FileReading.text(path, limit: Self.maximumFileSize).contains(include) { continue }
@@ -83,7 +84,9 @@ package struct ServerFileWriter: Sendable {
     /// Returns the mode for a file. In the data directory it is 0600 or 0640, matching the directory. Elsewhere the
     /// umask applies (CFG-264).
     func mode(of path: FilePath) -> UInt32 {
-        let inside = [files.dataDirectory, FileReading.realPath(files.dataDirectory) ?? files.dataDirectory].contains { path.starts(with: $0) }
+        let inside = [files.dataDirectory, FileReading.realPath(files.dataDirectory) ?? files.dataDirectory].contains {
+            path.starts(with: $0)
+        }
         guard inside else { return 0o666 & ~Self.umask }
         return ((Self.permissions(files.dataDirectory) ?? 0) & 0o050) == 0o050 ? 0o640 : 0o600
     }

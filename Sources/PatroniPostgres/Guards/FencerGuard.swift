@@ -34,10 +34,14 @@ final class FencerGuard: Sendable {
         var writeLimit: LeaderLease.Limit?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
-        var isAwaitingConfirmation: Bool { server?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil }
+        var isAwaitingConfirmation: Bool {
+            server?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil
+        }
 
         /// Whether a postmaster that the fencer cannot kill is running or might be running.
-        var isServerUnfenceable: Bool { postmasterLookupError != nil || fencer?.canKillPostmaster == false && server?.hasExited == false }
+        var isServerUnfenceable: Bool {
+            postmasterLookupError != nil || fencer?.canKillPostmaster == false && server?.hasExited == false
+        }
 
         /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
         /// absent.
@@ -125,7 +129,9 @@ final class FencerGuard: Sendable {
                 await time.sleep(until: time.now + .milliseconds(5))
             }
             return state.withLock { state in
-                let gap = state.unavailabilityReason ?? (state.isAwaitingConfirmation ? "the fencer has not found PostgreSQL yet" : nil)
+                let gap =
+                    state.unavailabilityReason
+                    ?? (state.isAwaitingConfirmation ? "the fencer has not found PostgreSQL yet" : nil)
                 return gap.map { "fencer.mode is required, and there is none: \($0)" }
             }
         }
@@ -155,7 +161,8 @@ final class FencerGuard: Sendable {
     private func start(_ state: inout State) {
         if state.fencer != nil { log.error("the fencer is gone, starting another one") }
         do throws(PatroniPlatform.Errno) {
-            let (fencer, earlier) = try Fencer.start(guarding: FileReading.resolvedPath(directory), server: state.server)
+            let (fencer, earlier) = try Fencer.start(
+                guarding: FileReading.resolvedPath(directory), server: state.server)
             (state.fencer, state.unreportedEvent, state.startError) = (fencer, earlier, nil)
         } catch {
             if state.startError == nil { log.warning("no fencer: \(error). \(Self.splitBrainWarning)") }

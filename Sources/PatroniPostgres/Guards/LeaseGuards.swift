@@ -50,7 +50,9 @@ package struct LeaseGuards: LeaseGuard {
 
     package var stepDownReason: String? { watchdog.failureReason ?? fencer.failureReason }
     package func takeFencingEvent() -> FencingEvent? { fencer.takeFencingEvent() }
-    package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.applySettings(settings, cluster) }
+    package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) {
+        watchdog.applySettings(settings, cluster)
+    }
 
     package var summary: String? {
         Self.summary(fencer: fencer.unavailabilityReason, watchdog: watchdog.unavailabilityReason)

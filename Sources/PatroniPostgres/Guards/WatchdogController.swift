@@ -29,7 +29,9 @@ struct WatchdogController {
 
     init(
         log: Logger,
-        open: @escaping DeviceOpener = { (path, driver) throws(FileError) in try WatchdogDevice(opening: path, as: driver) }
+        open: @escaping DeviceOpener = { (path, driver) throws(FileError) in
+            try WatchdogDevice(opening: path, as: driver)
+        }
     ) {
         self.log = log
         self.open = open
@@ -69,7 +71,10 @@ struct WatchdogController {
     }
 
     private mutating func guardLease(_ target: WatchdogTarget, at now: Moment) -> Moment? {
-        if let appliedTarget, appliedTarget.settings.device != target.settings.device || appliedTarget.settings.driver != target.settings.driver {
+        if let appliedTarget,
+            appliedTarget.settings.device != target.settings.device
+                || appliedTarget.settings.driver != target.settings.driver
+        {
             stop()
         }
         guard let end = target.leaseExpiry, target.settings.mode != .off, let driver = target.driver else {
@@ -103,7 +108,9 @@ struct WatchdogController {
         return failure.at + Self.retryDelay
     }
 
-    private func isAwaitingRetry(_ target: WatchdogTarget, _ now: Moment) -> Bool { nextRetry(target).map { now < $0 } ?? false }
+    private func isAwaitingRetry(_ target: WatchdogTarget, _ now: Moment) -> Bool {
+        nextRetry(target).map { now < $0 } ?? false
+    }
 
     private mutating func start(_ target: WatchdogTarget, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
         -> WatchdogDevice
@@ -113,7 +120,9 @@ struct WatchdogController {
         if let index = idleDevices.firstIndex(where: { $0.path == target.settings.device }) {
             device = idleDevices.remove(at: index)
         } else {
-            device = try Self.mappingDeviceErrors(target) { [open] () throws(FileError) in try open(target.settings.device, driver) }
+            device = try Self.mappingDeviceErrors(target) { [open] () throws(FileError) in
+                try open(target.settings.device, driver)
+            }
         }
         do throws(WatchdogProblem) {
             if device.supportsSettingTimeout {
@@ -128,7 +137,8 @@ struct WatchdogController {
             log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni has ended.")
         }
         log.info(
-            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds")
+            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds"
+        )
         return device
     }
 
@@ -136,7 +146,8 @@ struct WatchdogController {
     private func validateTimeout(_ device: WatchdogDevice, _ target: WatchdogTarget) throws(WatchdogProblem) {
         if device.timeout < target.loopWait {
             throw WatchdogProblem(
-                finding: "\(device.path) waits for \(device.timeout) s only, less than loop_wait (\(target.loopWait) s)",
+                finding:
+                    "\(device.path) waits for \(device.timeout) s only, less than loop_wait (\(target.loopWait) s)",
                 remedy: "lower loop_wait, or use a device whose timeout can be set")
         }
         guard device.timeout > target.timeout else { return }

@@ -44,7 +44,9 @@ struct WatchdogTarget: Sendable, Equatable {
 
     /// The reason why the device is unusable, as far as that can be determined without activating it (HA-298).
     var problem: WatchdogProblem? {
-        if settings.mode == .off { return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set it to automatic") }
+        if settings.mode == .off {
+            return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set it to automatic")
+        }
         guard driver != nil else {
             return WatchdogProblem(finding: "there is no such watchdog.driver", remedy: "remove the setting")
         }
@@ -75,7 +77,9 @@ enum KeepaliveTiming {
 
     /// Returns the time of the last safe keepalive. A later one would keep the node running after the lease has
     /// expired.
-    static func lastSafeKeepalive(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - resetMargin }
+    static func lastSafeKeepalive(timeout: Int, until end: Moment) -> Moment {
+        end - .seconds(Int64(timeout)) - resetMargin
+    }
 
     static func isSafe(at now: Moment, timeout: Int, until end: Moment) -> Bool {
         now <= lastSafeKeepalive(timeout: timeout, until: end) + timerTolerance

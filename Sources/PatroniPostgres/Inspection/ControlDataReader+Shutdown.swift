@@ -16,7 +16,8 @@ extension ControlDataReader {
         guard location.rawValue % Self.minimumSegmentSize == Self.segmentHeaderSize,
             let checkpoint = await record(at: location, timeline, by: deadline), checkpoint.resourceManager == "XLOG",
             checkpoint.description.hasPrefix("CHECKPOINT_SHUTDOWN"),
-            let previous = await record(at: checkpoint.previous, timeline, by: deadline), previous.resourceManager == "XLOG",
+            let previous = await record(at: checkpoint.previous, timeline, by: deadline),
+            previous.resourceManager == "XLOG",
             previous.description == "SWITCH"
         else { return ShutdownCheckpoint(location: location) }
         return ShutdownCheckpoint(location: location, lastPosition: checkpoint.previous)

@@ -32,7 +32,8 @@ extension ServerInspector {
         let row = try await query(Self.settingsQuery, by: deadline).first
         let streams = try await query(Self.walSendersQuery, by: deadline).map(StandbyStream.init)
         return SynchronousStatus(
-            standbyNames: row?["names"] ?? "", commitLevel: row?["level"] ?? "on", position: row?.lsn("position") ?? .zero,
+            standbyNames: row?["names"] ?? "", commitLevel: row?["level"] ?? "on",
+            position: row?.lsn("position") ?? .zero,
             streams: streams, supportsQuorumCommit: row?["any"] != "f")
     }
 }

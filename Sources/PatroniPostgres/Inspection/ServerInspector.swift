@@ -93,7 +93,9 @@ actor ServerInspector {
     }
 
     /// Runs the status query (HA-038). If the connection is lost, the query is retried once on a new connection.
-    func queryRunningServer(leaderTimeline: Timeline? = nil, by deadline: Moment) async throws(SQLError) -> RunningServer {
+    func queryRunningServer(leaderTimeline: Timeline? = nil, by deadline: Moment) async throws(SQLError)
+        -> RunningServer
+    {
         let rows: [SQLRow]
         do throws(SQLError) { rows = try await query(StatusQuery.statement, by: deadline) } catch {
             // The query is read-only, so a retry is safe. The server might just have been restarted.
@@ -168,7 +170,9 @@ actor ServerInspector {
     ) async throws(SQLError) -> [SQLRow] {
         // A connection from before a server restart throws `alreadyClosed` and is replaced.
         if let connection {
-            do throws(SQLError) { return try await body(connection) } catch { if error != .alreadyClosed { throw error } }
+            do throws(SQLError) { return try await body(connection) } catch {
+                if error != .alreadyClosed { throw error }
+            }
         }
         let opened = try await login.connect(settings.localConnection(purpose), by: deadline)
         connection = opened

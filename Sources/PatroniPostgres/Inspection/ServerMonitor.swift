@@ -118,7 +118,8 @@ final class ServerMonitor {
         guard let refusal = await connections.status.loginRefusal else { return response }
         let fallback = FallbackStatusProbe(
             settings: connections.settings, reader: instance.controlData, postmaster: postmaster,
-            version: instance.version ?? 130_000, lastStatus: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
+            version: instance.version ?? 130_000,
+            lastStatus: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
         )
         if let server = await fallback.observe(refusal, by: deadline, time: time) {
             await configuration.restoreAccessFilesOnce()
@@ -165,10 +166,12 @@ final class ServerMonitor {
     func checkLiveness(by deadline: Moment) async -> Liveness {
         guard let postmaster = tracker.running else { return .noSign }
         let parameters = connections.settings.localConnection(.heartbeat)
-        return await liveness.checkLiveness(postmaster, by: deadline) { [connection = connections.status, time] deadline in
+        return await liveness.checkLiveness(postmaster, by: deadline) {
+            [connection = connections.status, time] deadline in
             // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
             async let existing = try? connection.query(StatusQuery.statement, by: deadline)
-            let new = try? await SQLConnection.queryOnce(parameters, StatusQuery.statement.sql, by: deadline, time: time)
+            let new = try? await SQLConnection.queryOnce(
+                parameters, StatusQuery.statement.sql, by: deadline, time: time)
             return await existing != nil || new != nil
         }
     }

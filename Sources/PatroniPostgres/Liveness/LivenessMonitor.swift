@@ -50,7 +50,9 @@ actor LivenessMonitor {
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
     ) async -> Liveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
-        if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.evidenceLifetime { return outage?.liveness ?? .noSign }
+        if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.evidenceLifetime {
+            return outage?.liveness ?? .noSign
+        }
         // The query is skipped if storage has failed, because the server still responds from memory. It is also skipped
         // if the postmaster is suspended, because waiting would delay the failover.
         let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isSuspended == true } ?? false
@@ -69,7 +71,8 @@ actor LivenessMonitor {
         Task { [time] in
             let sample = await offPool {
                 ActivitySample(
-                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory.appending("pg_wal"), sampledAt: time.now
+                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory.appending("pg_wal"),
+                    sampledAt: time.now
                 )
             }
             add(sample)

@@ -44,7 +44,8 @@ final class ConfigurationManager {
         instance.update(settings, cluster: cluster)
         // A running server keeps its port and sockets until it is restarted.
         await connections.reconfigure(
-            runningAddress: tracker.isRunning && address.listensDifferently(from: settings.listenSettings) ? address : nil)
+            runningAddress: tracker.isRunning && address.listensDifferently(from: settings.listenSettings)
+                ? address : nil)
         apiReader.resetBackoff()
         await scripts.update(settings)
         let hasNewAccessRules = previous.hba != settings.hba || previous.ident != settings.ident

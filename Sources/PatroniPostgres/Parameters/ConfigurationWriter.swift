@@ -135,7 +135,9 @@ package final class ConfigurationWriter {
             return
         }
         do throws(FileError) {
-            guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else { return }
+            guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else {
+                return
+            }
         } catch { return log.error("who may connect could not be written: \(error)") }
         do throws(PostmasterError) { try postmaster.reload() } catch { return log.error("\(error)") }
         log.info("pg_hba.conf and pg_ident.conf were not as configured: written and loaded without a login")

@@ -22,7 +22,8 @@ package struct ConfiguredValues: Sendable {
     /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await binaries.run(
-            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
+            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.configuration)"],
+            by: deadline)
         guard let result, result.isSuccess else { return nil }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
     }

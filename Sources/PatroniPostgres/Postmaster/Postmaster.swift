@@ -87,7 +87,9 @@ package struct Postmaster: Sendable {
             case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
             case .noProcess, .unrelated, nil: break
             }
-            let environment = launch.cleanEnvironment.merging(stalePIDEnvironment(in: directory, programName: name)) { $1 }
+            let environment = launch.cleanEnvironment.merging(stalePIDEnvironment(in: directory, programName: name)) {
+                $1
+            }
             if let refusal = permission.reasonToAbort(at: time.now, asPrimary: asPrimary) {
                 throw PostmasterError("PostgreSQL was not started: \(refusal)")
             }

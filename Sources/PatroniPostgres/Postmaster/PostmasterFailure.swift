@@ -70,7 +70,9 @@ struct PostmasterFailure: Sendable {
     /// Returns the file that the logging collector of this start writes to. This call blocks.
     private func collectorLogFile() -> LogFile? {
         let list = launch.dataDirectory.appending(Self.listName)
-        guard FileStamp(list) != previousLogList, let text = try? FileReading.text(list, limit: 8192) else { return nil }
+        guard FileStamp(list) != previousLogList, let text = try? FileReading.text(list, limit: 8192) else {
+            return nil
+        }
         // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
         let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
         guard words.count == 2 else { return nil }

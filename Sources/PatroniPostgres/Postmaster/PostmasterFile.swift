@@ -37,7 +37,9 @@ package struct PostmasterFile: Sendable, Hashable {
     }
 
     /// Returns nil if the file is missing or unreadable. This call blocks.
-    package static func read(_ dataDirectory: FilePath) -> PostmasterFile? { (try? readIfPresent(dataDirectory)) ?? nil }
+    package static func read(_ dataDirectory: FilePath) -> PostmasterFile? {
+        (try? readIfPresent(dataDirectory)) ?? nil
+    }
 
     /// Returns nil if the file is missing or still empty, and throws if it is unreadable. This call blocks.
     static func readIfPresent(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {

@@ -29,7 +29,8 @@ extension Postmaster {
         let fileDeadline = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
             do throws(FileError) {
-                return try PostmasterFile.readIfPresent(dataDirectory)?.owner(in: dataDirectory, programName: name) ?? .noProcess
+                return try PostmasterFile.readIfPresent(dataDirectory)?.owner(in: dataDirectory, programName: name)
+                    ?? .noProcess
             } catch { return .search(dataDirectory) }
         }
         if owner == nil { owner = await offPool(by: deadline, time: time) { PidOwner.search(dataDirectory) } }
@@ -63,12 +64,15 @@ package enum PidOwner: Sendable, Hashable {
         for pid in parents.sorted() where pid > 1 && pid != SystemInfo.processID {
             let words = ProcessTable.commandLine(of: pid)
             let workingDirectory = ProcessTable.workingDirectory(of: pid)
-            if workingDirectory == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
+            if workingDirectory == dataDirectory || directoryArgument(words) == dataDirectory.string {
+                return .postmaster(pid)
+            }
             // A process whose directory is hidden can be this server's postmaster only if the agent is allowed to
             // signal it, because the postmaster runs as the owner of the data directory.
             if workingDirectory == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
-        return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") } ?? .noProcess
+        return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") }
+            ?? .noProcess
     }
 
     /// Returns whether the process has the title that a postmaster gives all its children, regardless of the binary's
@@ -95,22 +99,29 @@ extension PostmasterFile {
     /// Identifies the process that has this file's PID. This call blocks.
     package func owner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
-        if number == SystemInfo.processID || number == SystemInfo.parentProcessID { return .unrelated(isElsewhere: true) }
+        if number == SystemInfo.processID || number == SystemInfo.parentProcessID {
+            return .unrelated(isElsewhere: true)
+        }
         guard let entry = ProcessTable.entry(number) else {
             // The `hidepid` mount option of /proc can hide processes. Signal 0 still detects those of this user.
-            return kill(number, 0) == 0 ? .inconclusive("/proc hides process \(number), which may be PostgreSQL") : .noProcess
+            return kill(number, 0) == 0
+                ? .inconclusive("/proc hides process \(number), which may be PostgreSQL") : .noProcess
         }
         guard entry.isAlive else { return .noProcess }
         // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
         if pid < 0 { return .unrelated(isElsewhere: false) }
-        guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else { return ownerOfHiddenProcess(entry, dataDirectory) }
-        guard workingDirectory == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory) else {
+        guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else {
+            return ownerOfHiddenProcess(entry, dataDirectory)
+        }
+        guard workingDirectory == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory)
+        else {
             return .unrelated(isElsewhere: true)
         }
         // A process that started before the file was written is the postmaster that wrote it. If the clock has been
         // changed since then, the process is identified by its executable or its children.
         let isPostmaster =
-            startDelay(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true || PidOwner.hasServerExecutable(pid, programName)
+            startDelay(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true
+            || PidOwner.hasServerExecutable(pid, programName)
             || hasServerChildren
         return isPostmaster ? .postmaster(pid) : .unrelated(isElsewhere: false)
     }

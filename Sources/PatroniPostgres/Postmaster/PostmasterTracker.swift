@@ -16,7 +16,9 @@ package final class PostmasterTracker {
     private let log: Logger
 
     /// The postmaster that was last started or discovered. The process might have exited since.
-    private(set) var postmaster: Postmaster? { didSet { if let postmaster { fencer?.setPostmaster(postmaster.process) } } }
+    private(set) var postmaster: Postmaster? {
+        didSet { if let postmaster { fencer?.setPostmaster(postmaster.process) } }
+    }
     /// Why the last search could not determine whether a postmaster is running, or nil if the search was conclusive.
     private(set) var postmasterLookupError: String? {
         didSet { if postmasterLookupError != oldValue { fencer?.setPostmasterLookupError(postmasterLookupError) } }

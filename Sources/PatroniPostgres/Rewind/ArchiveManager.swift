@@ -38,7 +38,8 @@ final class ArchiveManager {
         if historyRun?.pid == postmaster.pid, historyRun?.timeline == timeline { return }
         historyRun?.task.cancel()
         guard let version = instance.version else { return }
-        let archiver = TimelineHistoryArchiver.Archiver(postmaster, connections.settings.localConnection(.patroni), time: time)
+        let archiver = TimelineHistoryArchiver.Archiver(
+            postmaster, connections.settings.localConnection(.patroni), time: time)
         let archiving = TimelineHistoryArchiver(
             instance.server(version: version), instance.binaries, archiver, logger: log, time: time)
         // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.

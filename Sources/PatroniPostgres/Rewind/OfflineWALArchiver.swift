@@ -66,7 +66,8 @@ struct OfflineWALArchiver: Sendable {
         let (path, timeout) = (files.walDirectory.appending(file), baseTimeout)
         return await offPool { () -> Duration in
             var info = stat()
-            return timeout + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.minimumBytesPerSecond : 0)
+            return timeout
+                + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.minimumBytesPerSecond : 0)
         }
     }
 
@@ -117,7 +118,9 @@ struct OfflineWALArchiver: Sendable {
         return base.utf8.count == 24 && isUppercaseHex(base)
     }
 
-    private static func isUppercaseHex(_ text: Substring) -> Bool { text.allSatisfy { $0.isHexDigit && !$0.isLowercase } }
+    private static func isUppercaseHex(_ text: Substring) -> Bool {
+        text.allSatisfy { $0.isHexDigit && !$0.isLowercase }
+    }
 
     private func markDone(_ file: String) async {
         let (files, logger) = (files, logger)

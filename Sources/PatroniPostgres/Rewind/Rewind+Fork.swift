@@ -16,7 +16,9 @@ package struct Fork: Sendable, Hashable {
     /// A lower bound for the end of this server's WAL, from its control data.
     package var minimumEnd: LSN
 
-    package init(timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumEnd: LSN) {
+    package init(
+        timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumEnd: LSN
+    ) {
         self.timeline = timeline
         self.lsn = lsn
         self.localTimelines = localTimelines
@@ -62,7 +64,8 @@ extension Rewind {
         func at(_ timeline: Timeline, _ position: LSN) -> ForkSearchResult {
             .at(
                 Fork(
-                    timeline: timeline, lsn: position, localTimelines: timelines, systemIdentifier: control.systemIdentifier,
+                    timeline: timeline, lsn: position, localTimelines: timelines,
+                    systemIdentifier: control.systemIdentifier,
                     minimumEnd: reached)
             )
         }

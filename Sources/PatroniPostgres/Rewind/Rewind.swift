@@ -26,11 +26,14 @@ package struct Rewind: Sendable {
     private var archiving: OfflineWALArchiver {
         OfflineWALArchiver(files: server.files, binaries: binaries, logger: logger, time: time)
     }
-    var controlDataReader: ControlDataReader { ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: binaries) }
+    var controlDataReader: ControlDataReader {
+        ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: binaries)
+    }
 
     /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
     private func archivePendingWAL(by deadline: Moment) async {
-        await archiving.archivePending(await values.archiveMethod(by: min(deadline, time.now + .seconds(60))), by: deadline)
+        await archiving.archivePending(
+            await values.archiveMethod(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
     // MARK: Divergence detection
@@ -96,7 +99,9 @@ package struct Rewind: Sendable {
     /// Returns an error message unless the leader has the same system identifier as the local server. A different
     /// cluster would appear completely diverged. That must not cause the local data to be discarded, because
     /// `standby_cluster` might simply name the wrong server.
-    private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
+    private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment)
+        async -> String?
+    {
         let problem: String
         do throws(ControlDataError) {
             let ours = try await controlDataReader.read(by: deadline).systemIdentifier
@@ -120,7 +125,9 @@ package struct Rewind: Sendable {
                     part, ours: ours.filter { $0 > part.timeline }, theirs: theirs.filter { $0 > part.timeline },
                     by: deadline)
             await connection.close()
-            if case .unknown(let reason) = found { logger.info("the WAL could not be compared with the leader's: \(reason)") }
+            if case .unknown(let reason) = found {
+                logger.info("the WAL could not be compared with the leader's: \(reason)")
+            }
             return found
         } catch { return .unknown("\(error)") }
     }
@@ -174,7 +181,9 @@ package struct Rewind: Sendable {
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
-        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: binaries.serverBinaryName) }
+        let environment = await offPool {
+            Postmaster.stalePIDEnvironment(in: data, programName: binaries.serverBinaryName)
+        }
         do throws(ProgramError) {
             let result = try await binaries.run(
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
@@ -258,7 +267,9 @@ package struct Rewind: Sendable {
         do throws(ProgramError) {
             let result = try await runPgRewind(arguments(text, restore: restore), environment, restore, by: deadline)
             if result.isSuccess {
-                if Self.reportsSameTimeline(result.output + result.errorOutput) { return await sameTimelineOutcome(for: leader) }
+                if Self.reportsSameTimeline(result.output + result.errorOutput) {
+                    return await sameTimelineOutcome(for: leader)
+                }
                 await advanceSourceWAL(connection)
                 return .rewound
             }
@@ -287,7 +298,8 @@ package struct Rewind: Sendable {
     /// Returns PostgreSQL's error about its settings and files. Such an error must be fixed, and must not cause the
     /// data to be discarded.
     private func configurationError() async -> String? {
-        let launch = PostmasterLaunch(dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration)
+        let launch = PostmasterLaunch(
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration)
         return await PostmasterFailure(
             launch: launch, binaries: binaries, version: server.version / 10000, previousLogList: nil
         )
@@ -334,7 +346,8 @@ package struct Rewind: Sendable {
         while true {
             let result = try await binaries.run(
                 .rewind, arguments, environment: environment, english: true, by: deadline)
-            logger.info("pg_rewind exit code=\(result.termination)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
+            logger.info(
+                "pg_rewind exit code=\(result.termination)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
                 let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
                 fetched.insert(segment).inserted, try await fetch(segment, restore, by: deadline)
@@ -346,7 +359,8 @@ package struct Rewind: Sendable {
     private static let restoreTimeout: Duration = .seconds(600)
 
     private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
-        let line = ArchiveCommand.expand(restore, path: server.files.walDirectory.appending(segment).string, file: segment)
+        let line = ArchiveCommand.expand(
+            restore, path: server.files.walDirectory.appending(segment).string, file: segment)
         guard let words = ParsedCommand(line) else { return false }
         logger.info("Trying to fetch the missing wal: \(line)")
         let limit = min(deadline, time.now + Self.restoreTimeout)

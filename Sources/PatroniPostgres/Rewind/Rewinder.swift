@@ -56,7 +56,9 @@ final class Rewinder {
         guard let (position, isStopped) = await findEndOfWAL(rewind) else {
             return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
-        switch await rewind.checkDivergence(position, isStopped: isStopped, against: leader, by: time.now + .seconds(10)) {
+        switch await rewind.checkDivergence(
+            position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
+        {
         case .notDiverged:
             // A former primary also records the outcome of a failover in which nothing was lost.
             if isStopped, case .formerPrimary = position {
@@ -94,7 +96,8 @@ final class Rewinder {
     /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
     private func eraseTornRecord(_ server: LocalServer, leader: ServerAddress) async {
         let deadline = time.now + .seconds(5)
-        guard let running = try? await connections.status.queryRunningServer(by: deadline), let standby = running.standby,
+        guard let running = try? await connections.status.queryRunningServer(by: deadline),
+            let standby = running.standby,
             standby.position > standby.replayed, let size = await connections.walSegmentSize(by: deadline),
             let record = await TornRecord.find(
                 on: running, segmentSize: size, leader: instance.settings.replicationConnection(to: leader),

@@ -34,7 +34,9 @@ enum SkippedTimelines {
         for timeline in HistoryFile.timelines(in: wal).sorted(by: >) {
             guard let found = HistoryFile.read(timeline, in: wal), isPlaceholder(found.history) else { break }
             try DurableFile.remove(found.path)
-            for state in [HistoryArchiveStatus.ready, .done] { try state.remove(timeline, in: wal.appending("archive_status")) }
+            for state in [HistoryArchiveStatus.ready, .done] {
+                try state.remove(timeline, in: wal.appending("archive_status"))
+            }
             removed.append(timeline)
         }
         return removed

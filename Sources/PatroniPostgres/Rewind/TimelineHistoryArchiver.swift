@@ -115,7 +115,8 @@ struct TimelineHistoryArchiver: Sendable {
             case false?, nil: break
             }
             switch await submit(timeline) {
-            case .archived: logger.info("archived \(fileName(timeline)), which a restore to the latest timeline looks for")
+            case .archived:
+                logger.info("archived \(fileName(timeline)), which a restore to the latest timeline looks for")
             case .refused:
                 logger.warning(
                     """
@@ -139,7 +140,8 @@ struct TimelineHistoryArchiver: Sendable {
         let files = files
         do throws(FileError) {
             try await changeOffPool(files.archiveStatus) { () throws(FileError) in
-                _ = try ServerFileWriter(files: files).create(HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatus))
+                _ = try ServerFileWriter(files: files).create(
+                    HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatus))
             }
         } catch {
             logger.warning("\(fileName(timeline)) could not be given to the archiver: \(error)")
@@ -211,7 +213,9 @@ extension TimelineHistoryArchiver.Archiver {
             WHERE last_failed_time > COALESCE(last_archived_time, '-infinity')
             """
         wake = { try? postmaster.reload() }
-        failedFile = { try? await SQLConnection.queryOnce(local, lastFailure, by: time.now + .seconds(3), time: time).first?[0] }
+        failedFile = {
+            try? await SQLConnection.queryOnce(local, lastFailure, by: time.now + .seconds(3), time: time).first?[0]
+        }
         hasServerExited = { postmaster.hasExited }
     }
 }

@@ -30,7 +30,8 @@ struct WALRange: Sendable, Hashable {
     func fileName(_ timeline: Timeline, segment: UInt64) -> String {
         let number = start.rawValue / segment
         let perName = 0x1_0000_0000 / segment
-        return timeline.rawValue.walFileNameComponent + (number / perName).walFileNameComponent + (number % perName).walFileNameComponent
+        return timeline.rawValue.walFileNameComponent + (number / perName).walFileNameComponent
+            + (number % perName).walFileNameComponent
     }
 
     func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
@@ -55,7 +56,8 @@ struct WALComparator {
         _ part: TimelineRange, ours: [Timeline], theirs: [Timeline], by deadline: Moment
     ) async -> WALComparison {
         do throws(SQLError) {
-            guard let size = try await leader.query(Self.segmentSizeQuery, by: deadline).first?.int("size"), size > 0 else {
+            guard let size = try await leader.query(Self.segmentSizeQuery, by: deadline).first?.int("size"), size > 0
+            else {
                 return .unknown("the leader does not tell the size of its WAL files")
             }
             var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is gone")

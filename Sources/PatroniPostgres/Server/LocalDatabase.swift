@@ -47,7 +47,8 @@ package struct LocalDatabase: Sendable {
 
     /// Returns the node table that a Citus coordinator keeps in `database`.
     package func citusNodes(in database: String, logger: Logger) -> any CitusNodeTable {
-        CitusNodeManager(time: base.time, logger: logger) { [connections = base.connections] deadline throws(SQLError) in
+        CitusNodeManager(time: base.time, logger: logger) {
+            [connections = base.connections] deadline throws(SQLError) in
             try await connections.openCitusConnection(to: database, by: deadline)
         }
     }

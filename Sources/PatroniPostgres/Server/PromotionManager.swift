@@ -116,8 +116,9 @@ final class PromotionManager {
 
     /// If the server rejects the agent's connection, the result comes from `pg_control`, which changes at the same moment.
     private func acceptsWrites() async -> Bool {
-        do throws(SQLError) { return try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary } catch
-        {
+        do throws(SQLError) {
+            return try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary
+        } catch {
             guard LoginRefusal(error) != nil else { return false }
             if (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction {
                 return true

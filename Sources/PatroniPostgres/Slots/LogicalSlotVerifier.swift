@@ -26,14 +26,17 @@ final class LogicalSlotVerifier {
 
     /// Compares the `catalog_xmin` of each unverified slot with the leader's (HA-275). A stale slot is never considered safe.
     func verify(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async {
-        await compareWithLeader(round.catalogXmins.filter { !round.slotsMissingWAL.contains($0.key) }, desired, by: deadline)
+        await compareWithLeader(
+            round.catalogXmins.filter { !round.slotsMissingWAL.contains($0.key) }, desired, by: deadline)
         unverifiedSlots += round.slotsMissingWAL
     }
 
     /// Requires a new verification of slots that have been copied again.
     func reset(_ names: [String]) { readiness.forget(names) }
 
-    private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotRequirements, by deadline: Moment) async {
+    private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotRequirements, by deadline: Moment)
+        async
+    {
         unverifiedSlots = readiness.unverified(local.keys)
         guard !unverifiedSlots.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()

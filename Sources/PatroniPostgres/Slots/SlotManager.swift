@@ -75,7 +75,9 @@ final class SlotManager {
             missingSlots = missing
             configuredLogicalSlots = plan.logical
             await verifier.verify(round, desired, by: deadline)
-            if desired.mayDropSlotsHoldingBackVacuum { await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline) }
+            if desired.mayDropSlotsHoldingBackVacuum {
+                await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline)
+            }
         } catch { log.warning("the replication slots could not be arranged: \(error)") }
         await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
     }
@@ -115,13 +117,16 @@ final class SlotManager {
     }
 
     /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
-    private func repairableSlots(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async -> [String] {
+    private func repairableSlots(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment)
+        async -> [String]
+    {
         guard !round.slotsMissingWAL.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
         else { return [] }
         do throws(SQLError) {
             return try await LogicalSlotCopy.usableSlots(
-                round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
+                round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline,
+                time: time)
         } catch {
             log.warning("could not query the leader's logical slots: \(error)")
             return []

@@ -100,7 +100,9 @@ enum SlotReconciler {
         for slot in slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         if !isPrimary {
             result.slotsToCopy = SlotPlan.missingLogicalSlots(desired, existing: slots)
-            for slot in slots where desired.logical[slot.name] != nil { result.catalogXmins[slot.name] = slot.catalogXmin }
+            for slot in slots where desired.logical[slot.name] != nil {
+                result.catalogXmins[slot.name] = slot.catalogXmin
+            }
             let copies = slots.filter { desired.logical[$0.name]?.kind == $0.kind && !$0.isLost }
             if !copies.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
                 result.oldestWAL = oldest

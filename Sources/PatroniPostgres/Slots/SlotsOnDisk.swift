@@ -50,7 +50,9 @@ extension ServerParameters {
             raise("wal_level", to: "logical", from: level)
         }
         let name = "max_replication_slots"
-        if let configured = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }), configured < Int64(slots.count) {
+        if let configured = parameters[name].flatMap({ ParameterNumber.integer($0, unit: nil) }),
+            configured < Int64(slots.count)
+        {
             raise(name, to: String(slots.count), from: String(configured))
         }
         return (result, pending)

@@ -21,12 +21,14 @@ struct WriteProbe: Sendable {
         let at = time.wallTime
         do throws(SQLError) {
             let connection = try await open(by: deadline)
-            let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: stepDeadline(deadline)).first
+            let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: stepDeadline(deadline))
+                .first
             guard let row, !row.bool("in_recovery") else {
                 await connection.close()
                 return nil
             }
-            var report = WriteReport(.written, at: at, standbyNames: row["names"] ?? "", commitLevel: row["level"] ?? "on")
+            var report = WriteReport(
+                .written, at: at, standbyNames: row["names"] ?? "", commitLevel: row["level"] ?? "on")
             if row.bool("read_only") {
                 report.outcome = .readOnly("default_transaction_read_only")
             } else if row.bool("is_full") {

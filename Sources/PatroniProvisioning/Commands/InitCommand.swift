@@ -79,7 +79,8 @@ struct InitCommand: NodeCommand {
             if let existing {
                 try await NodeMembership(host: host, node: existing).requireMember()
                 let isSame = existing.role == .founder && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
-                try options.check(against: existing, isSameCommand: isSame && existing.plan?.adoptsExistingServer ?? adopt == adopt)
+                try options.check(
+                    against: existing, isSameCommand: isSame && existing.plan?.adoptsExistingServer ?? adopt == adopt)
                 setup = Setup(host: host, node: existing)
             } else {
                 let (node, changes) = try await plan(host, dcs)

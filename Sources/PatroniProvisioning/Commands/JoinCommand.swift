@@ -40,7 +40,9 @@ struct JoinCommand: NodeCommand {
 
     func execute() async throws(NodeError) {
         let token = try JoinToken(token ?? tokenFile ?? "")
-        guard let (name, port) = Endpoint.split(machine, defaultPort: NodeLayout.Ports().joinService), !name.contains("/") else {
+        guard let (name, port) = Endpoint.split(machine, defaultPort: NodeLayout.Ports().joinService),
+            !name.contains("/")
+        else {
             throw NodeError(
                 "\(machine) is no address: give the IP address or host name that stands before --token")
         }
@@ -49,7 +51,9 @@ struct JoinCommand: NodeCommand {
             try SetupPreflight.require(["openssl"], from: .openssl)
             var setup: Setup
             if let existing = try NodeRecord.read(host.layout) {
-                let text = existing.plan?.pemFiles[SetupPlan.caCertificateName] ?? (try? OwnedFile.read(host.layout.caCertificate)) ?? ""
+                let text =
+                    existing.plan?.pemFiles[SetupPlan.caCertificateName]
+                    ?? (try? OwnedFile.read(host.layout.caCertificate)) ?? ""
                 let hash = try? await CertificateAuthority.firstCertificate(in: text, host.tools).hash
                 let isSame = existing.role == (witness ? .witness : .server) && hash == token.caHash
                 try await NodeMembership(host: host, node: existing).requireMember()
@@ -83,7 +87,9 @@ struct JoinCommand: NodeCommand {
             throw NodeError(obstacle)
         }
         // Names that differ only in case or punctuation would share a replication slot.
-        if let conflictingName = bundle.memberNames.first(where: { MemberName($0).slotName == MemberName(new.name).slotName }) {
+        if let conflictingName = bundle.memberNames.first(where: {
+            MemberName($0).slotName == MemberName(new.name).slotName
+        }) {
             throw NodeError(
                 "\(new.scope) has a member \(conflictingName)\nHINT: Choose another --name. If that node has just failed or left, "
                     + "repeat this command when its key has expired, after at most the cluster's ttl.")
@@ -107,9 +113,11 @@ struct JoinCommand: NodeCommand {
         if new.runsEtcd { try await EtcdJoinCheck(host: host).run(etcdStatus, address: address) }
         for section in ["postgresql", "restapi"] {
             guard let text = bundle.settings[section]?["connect_address"]?.string,
-                let (peer, port) = Endpoint.split(text, defaultPort: 0), await !SetupPreflight.isListening(port, at: peer)
+                let (peer, port) = Endpoint.split(text, defaultPort: 0),
+                await !SetupPreflight.isListening(port, at: peer)
             else { continue }
-            host.printLine("WARNING: could not connect to \(text) (\(section)). Open that port between all database nodes.")
+            host.printLine(
+                "WARNING: could not connect to \(text) (\(section)). Open that port between all database nodes.")
         }
         new.stage = .settingUp(plan)
         return new

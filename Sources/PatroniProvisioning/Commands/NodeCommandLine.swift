@@ -36,8 +36,12 @@ package struct NodeCommandLine: Sendable {
     package init?(_ arguments: [String], in directory: FilePath = ".") {
         guard let word = arguments.first.flatMap(Subcommand.init) else { return nil }
         let rest = Array(arguments.dropFirst())
-        let agentOptions = ["--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version"]
-        if rest.contains(where: { agentOptions.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0) }) {
+        let agentOptions = [
+            "--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version",
+        ]
+        if rest.contains(where: {
+            agentOptions.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0)
+        }) {
             return nil
         }
         if rest.isEmpty, Self.isConfiguration(directory.appending(word.rawValue)) { return nil }

@@ -68,7 +68,8 @@ struct NodeOptions: ParsableArguments {
                 isSame && port ?? plan.port == plan.port
                 && FilePath(binDir ?? plan.postgresSetting("bin_dir")) == FilePath(plan.postgresSetting("bin_dir"))
             isSame =
-                isSame && (dataDir == nil || dataDirectory(scope: node.scope) == FilePath(plan.postgresSetting("data_dir")))
+                isSame
+                && (dataDir == nil || dataDirectory(scope: node.scope) == FilePath(plan.postgresSetting("data_dir")))
         }
         if isSame { return }
         let command = node.role == .founder ? "init" : node.role == .witness ? "join --witness" : "join"

@@ -145,10 +145,13 @@ struct EtcdAdmin: Sendable {
                     "\(other.label) is joining, and etcd takes one new member at a time. Finish that machine's "
                         + "patroni join, or run patroni remove \(other.label) on a member")
             }
-            if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join") }
+            if !hasSnapshot {
+                try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join")
+            }
             hasSnapshot = true
             let body: JSONObject = ["peerURLs": [.string(host.layout.peerURL(address))], "isLearner": true]
-            let rows = try await call(try healthyVoterURL(in: before), "cluster/member/add", body)["members"]?.array ?? []
+            let rows =
+                try await call(try healthyVoterURL(in: before), "cluster/member/add", body)["members"]?.array ?? []
             return EtcdClusterStatus(members: rows.map(EtcdClusterStatus.Member.init))
         }
     }
@@ -192,7 +195,9 @@ struct EtcdAdmin: Sendable {
     }
 
     /// Transfers etcd's leadership away from a member that is about to stop, which avoids an election.
-    func transferLeadership(from member: EtcdClusterStatus.Member, in etcdStatus: EtcdClusterStatus) async throws(NodeError) {
+    func transferLeadership(from member: EtcdClusterStatus.Member, in etcdStatus: EtcdClusterStatus)
+        async throws(NodeError)
+    {
         guard member.isLeader, let url = member.clientURL,
             let next = etcdStatus.voters.first(where: { $0.isHealthy && $0.id != member.id })
         else { return }

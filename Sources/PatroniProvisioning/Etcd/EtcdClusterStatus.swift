@@ -92,7 +92,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
     func blocker(toAdding name: String, at address: String, hasData: Bool) -> String? {
         if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
         if unhealthyVoters.isEmpty || member(at: address) != nil { return nil }
-        return "could not add an etcd member: \(unhealthyVoters.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
+        return
+            "could not add an etcd member: \(unhealthyVoters.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
             + "and that its client port is open. If a node is permanently lost, run "
             + "\"patroni remove \(unhealthyVoters.joined(separator: " "))\" on a remaining node."
     }

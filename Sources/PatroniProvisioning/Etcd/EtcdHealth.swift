@@ -39,15 +39,20 @@ struct EtcdHealth: Sendable {
     /// responding.
     var upgradePath: EtcdUpgradePath? {
         guard let version = localMember?.status?.version else { return nil }
-        let oldest = clusterStatus.members.compactMap { $0.status?.version }.min { EtcdUpgradePath.isOlder($0, than: $1) }
+        let oldest = clusterStatus.members.compactMap { $0.status?.version }.min {
+            EtcdUpgradePath.isOlder($0, than: $1)
+        }
         return EtcdUpgradePath(localVersion: version, oldestVersion: oldest ?? version)
     }
 
     var upgradeBlocker: String? {
-        guard let installedVersion, let localMember, let path = upgradePath, let reason = path.blocker(to: installedVersion) else {
+        guard let installedVersion, let localMember, let path = upgradePath,
+            let reason = path.blocker(to: installedVersion)
+        else {
             return nil
         }
-        return "etcd \(installedVersion) is installed on \(localMember.label), and can't follow \(path.localVersion), which keeps running. "
+        return
+            "etcd \(installedVersion) is installed on \(localMember.label), and can't follow \(path.localVersion), which keeps running. "
             + "\(reason) Do not restart that node until then."
     }
 
@@ -60,7 +65,8 @@ struct EtcdHealth: Sendable {
         let size = member.status?.sizeInUse ?? 0
         let required = size + size / 4 + Self.spaceReserve
         if available >= required { return nil }
-        return "Defragmenting etcd on \(member.label) requires \(ByteCount(required).humanReadable) of free disk space, but "
+        return
+            "Defragmenting etcd on \(member.label) requires \(ByteCount(required).humanReadable) of free disk space, but "
             + "\(ByteCount(available).humanReadable) is available. Free some space on that node."
     }
 
@@ -75,7 +81,8 @@ struct EtcdHealth: Sendable {
         let leader = clusterStatus.members.first(where: \.isLeader).map { "\($0.label) leads" } ?? "no leader"
         let versions = Set(statuses.map(\.version)).sorted().joinedAsList("and")
         let size = ByteCount(statuses.map(\.size).max() ?? 0).humanReadable
-        return "etcd \(versions): \(clusterStatus.voters.count { $0.status != nil }) of \(clusterStatus.voters.count) voters answer, "
+        return
+            "etcd \(versions): \(clusterStatus.voters.count { $0.status != nil }) of \(clusterStatus.voters.count) voters answer, "
             + "\(leader), \(size) of \(ByteCount(quota).humanReadable)."
     }
 
@@ -101,8 +108,11 @@ struct EtcdHealth: Sendable {
             messages.append("etcd is full and refuses writes. patroni-care frees what old versions of keys take.")
         }
         if clusterStatus.hasAlarm("CORRUPT") {
-            messages.append("etcd reports a corrupt member (etcdctl alarm list). Let that machine leave and join again.")
+            messages.append(
+                "etcd reports a corrupt member (etcdctl alarm list). Let that machine leave and join again.")
         }
-        return messages + [upgradeBlocker, EtcdClusterStatus.voterCountWarning(voters: clusterStatus.voters.count)].compactMap(\.self)
+        return messages
+            + [upgradeBlocker, EtcdClusterStatus.voterCountWarning(voters: clusterStatus.voters.count)].compactMap(
+                \.self)
     }
 }

@@ -39,7 +39,9 @@ struct EtcdJoinCheck: Sendable {
     private func dropsPackets(_ port: Int, at address: String) async -> Bool {
         for _ in 0..<2 {
             let start = host.time.now
-            if await SetupPreflight.isListening(port, at: address) || host.time.now - start < .seconds(2) { return false }
+            if await SetupPreflight.isListening(port, at: address) || host.time.now - start < .seconds(2) {
+                return false
+            }
         }
         return true
     }

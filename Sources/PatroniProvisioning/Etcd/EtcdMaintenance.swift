@@ -29,7 +29,9 @@ struct EtcdMaintenance: Sendable {
                 summary = "defragmented etcd"
             }
             try await retrying(within: .seconds(60)) { () throws(NodeError) in
-                guard try await admin.clusterStatus().isFullyHealthy else { throw NodeError("etcd has not become whole again") }
+                guard try await admin.clusterStatus().isFullyHealthy else {
+                    throw NodeError("etcd has not become whole again")
+                }
             }
         }
         return summary
@@ -66,7 +68,9 @@ struct EtcdMaintenance: Sendable {
         guard problems.isEmpty else { throw NodeError("etcd is still full. " + problems.joined(separator: " ")) }
         for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
         where alarm["alarm"] == "NOSPACE" {
-            let deactivation: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]
+            let deactivation: JSONObject = [
+                "action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0",
+            ]
             try await admin.call(url, "maintenance/alarm", deactivation)
         }
         return "compacted and defragmented etcd, which was full, and ended its alarm"

@@ -49,7 +49,8 @@ struct EtcdSnapshots: Sendable {
         }
         let names = try NodeError.catching { try FileReading.names(in: directory) }
         // The new snapshot is never removed, even if it sorts first because the clock is behind.
-        for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.retentionCount) where name != new {
+        for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.retentionCount) where name != new
+        {
             try OwnedFile.remove(directory.appending(name))
         }
         return directory.appending(new)

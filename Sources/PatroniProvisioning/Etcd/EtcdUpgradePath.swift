@@ -63,7 +63,9 @@ extension EtcdUpgradePath {
     func record(_ layout: NodeLayout, isComplete: Bool) throws(NodeError) {
         var new = self
         let previous = Self.recorded(layout)
-        if let previous, !isComplete, Self.isOlder(previous.oldestVersion, than: oldestVersion) { new.oldestVersion = previous.oldestVersion }
+        if let previous, !isComplete, Self.isOlder(previous.oldestVersion, than: oldestVersion) {
+            new.oldestVersion = previous.oldestVersion
+        }
         guard new != previous else { return }
         let json: JSON = ["own": .string(new.localVersion), "oldest": .string(new.oldestVersion)]
         try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)

@@ -71,7 +71,9 @@ struct NodeMembership: Sendable {
         var membership = current
         membership.isRemoved = true
         try write(membership)
-        for unit in [Services.joinService, Services.agent, Services.etcd] { try await host.services.disableAndStop(unit) }
+        for unit in [Services.joinService, Services.agent, Services.etcd] {
+            try await host.services.disableAndStop(unit)
+        }
         // Send SIGINT to request a fast shutdown of PostgreSQL, which the agent leaves running in maintenance mode.
         _ = try await host.tools.succeeds(["systemctl", "kill", "--signal=INT", Services.agent])
         try await host.tools.run(["systemctl", "disable", Services.maintenance])

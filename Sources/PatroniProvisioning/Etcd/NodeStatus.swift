@@ -12,7 +12,9 @@ struct NodeStatus: Sendable, Equatable {
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
-    func exchange(as name: String, among etcdStatus: EtcdClusterStatus, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
+    func exchange(as name: String, among etcdStatus: EtcdClusterStatus, _ keys: MaintenanceKeys) async -> [String:
+        NodeStatus]
+    {
         var all = ((try? await keys.read(.status)) ?? [:]).compactMapValues(NodeStatus.init(text:))
         if all[name].map(isClose(to:)) != true, (try? await keys.put(.status, name, text)) == nil {
             // If the new status could not be written, delete an old one that overstates the free space, because a

@@ -16,7 +16,8 @@ struct Services: Sendable {
         guard FileReading.exists("/run/systemd/system") else {
             throw NodeError("systemd does not run this machine: set the member up by hand (install.md)")
         }
-        guard try await tools.succeeds(["systemctl", "cat", Self.agent, Self.etcd, Self.maintenance, Self.joinService]) else {
+        guard try await tools.succeeds(["systemctl", "cat", Self.agent, Self.etcd, Self.maintenance, Self.joinService])
+        else {
             throw NodeError("units of systemd are missing: install the package patroni-swift, which brings them")
         }
     }

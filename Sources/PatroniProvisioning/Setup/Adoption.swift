@@ -17,7 +17,10 @@ struct Adoption: Sendable {
     let slots: [String]
     let settings: AdoptedSettings
 
-    init(generatedConfiguration: JSON, slots: [String] = [], settings: AdoptedSettings = AdoptedSettings(queryResult: .null)) {
+    init(
+        generatedConfiguration: JSON, slots: [String] = [],
+        settings: AdoptedSettings = AdoptedSettings(queryResult: .null)
+    ) {
         (self.generatedConfiguration, self.slots, self.settings) = (generatedConfiguration, slots, settings)
     }
 
@@ -37,7 +40,9 @@ struct Adoption: Sendable {
             throw NodeError("the agent needs the role names \(roles), and this server uses one: rename or drop it")
         }
         let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
-        let text = try await sql.host.asPostgres.run([program.string, "--generate-config", "--dsn", sql.connectionString()])
+        let text = try await sql.host.asPostgres.run([
+            program.string, "--generate-config", "--dsn", sql.connectionString(),
+        ])
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         generatedConfiguration = try NodeError.catching { try YAML.parse(text) }

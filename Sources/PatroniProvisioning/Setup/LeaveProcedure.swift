@@ -49,7 +49,8 @@ struct LeaveProcedure {
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
             .flatMap { OwnedFile.isEmpty(FilePath($0)) ? nil : $0 }
-        if let unfinished = node.plan?.postgresSetting("data_dir"), node.role == .founder, node.plan?.adoptsExistingServer == false
+        if let unfinished = node.plan?.postgresSetting("data_dir"), node.role == .founder,
+            node.plan?.adoptsExistingServer == false
         {
             try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])
         }
@@ -65,7 +66,8 @@ struct LeaveProcedure {
             }
         }
         try OwnedFile.remove(
-            layout.etcdData, layout.etcdConfigurationDirectory, layout.endpointsFile, layout.certificateDirectory, layout.caKey,
+            layout.etcdData, layout.etcdConfigurationDirectory, layout.endpointsFile, layout.certificateDirectory,
+            layout.caKey,
             layout.tokensFile, FilePath(EtcdReport.path(scope: node.scope)),
             FilePath(EtcdReport.metricsPath(scope: node.scope)),
             NodeMembership(host: host, node: node).path, layout.nodeRecordFile)

@@ -6,7 +6,9 @@ import PatroniSupport
 enum LocalConfigurationFile {
     static func text(_ tree: JSONObject) -> String {
         let order =
-            ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.dcsSectionNames + ["bootstrap", "postgresql"]
+            ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.dcsSectionNames + [
+                "bootstrap", "postgresql",
+            ]
         let keys = order.filter { tree[$0] != nil } + tree.keys.filter { !order.contains($0) }
         return """
             \(EditorSchema.reference)

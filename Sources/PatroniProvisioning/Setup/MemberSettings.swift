@@ -60,7 +60,8 @@ struct MemberSettings: Sendable {
         let peerSettings = bundle.settings
         var tree = JSONObject()
         let shared =
-            ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.dcsSectionNames
+            ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"]
+            + Self.dcsSectionNames
             + ["authentication", "use_unix_socket", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
         for path in shared.map({ $0.split(separator: ".").map(String.init)[...] }) {
             if let value = peerSettings.value(at: path) { tree.set(value, at: path) }

@@ -17,8 +17,11 @@ struct RemoveProcedure: Sendable {
         var found: [EtcdClusterStatus.Member] = []
         for name in names {
             guard let member = etcdStatus.members.first(where: { $0.name == name || $0.address == name }) else {
-                if (try? await admin.departedNodes(try admin.healthyVoterURL(in: etcdStatus)))?.contains(name) == true { continue }
-                throw NodeError("etcd has no member \(name), but \(etcdStatus.members.map(\.label).joinedAsList("and"))")
+                if (try? await admin.departedNodes(try admin.healthyVoterURL(in: etcdStatus)))?.contains(name) == true {
+                    continue
+                }
+                throw NodeError(
+                    "etcd has no member \(name), but \(etcdStatus.members.map(\.label).joinedAsList("and"))")
             }
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
             // Only a voter must be unreachable. A learner is left over from an abandoned join. It is allowed to be
@@ -32,7 +35,8 @@ struct RemoveProcedure: Sendable {
     func run(_ members: [EtcdClusterStatus.Member]) async throws(NodeError) {
         for member in members {
             let rest = try await admin.remove(member.address)
-            host.printLine("\(member.label) is removed; etcd's voters are \(rest.voters.map(\.label).joinedAsList("and"))")
+            host.printLine(
+                "\(member.label) is removed; etcd's voters are \(rest.voters.map(\.label).joinedAsList("and"))")
         }
     }
 
@@ -67,7 +71,9 @@ struct RemoveProcedure: Sendable {
 
     /// Continues the cluster with this node alone. The caller must have established that etcd has no quorum, or that
     /// this node is already its only member.
-    func continueAlone(_ etcdStatus: EtcdClusterStatus?, acceptsDataLoss: Bool, skipsPrompt: Bool) async throws(NodeError) {
+    func continueAlone(_ etcdStatus: EtcdClusterStatus?, acceptsDataLoss: Bool, skipsPrompt: Bool)
+        async throws(NodeError)
+    {
         try await checkAlone(etcdStatus)
         let recovery = QuorumRecovery(host: host, node: localNode, admin: admin)
         var state = try await recovery.inspect(voters: etcdStatus?.voters.count ?? .max)
@@ -82,12 +88,15 @@ struct RemoveProcedure: Sendable {
         }
         try await host.confirm(unless: skipsPrompt)
         if etcdStatus?.hasQuorum != true { try await recovery.restartEtcdAlone() }
-        for name in names { try await admin.recordDeparture(name, hasDeparted: true, layout.clientURL(localNode.address)) }
+        for name in names {
+            try await admin.recordDeparture(name, hasDeparted: true, layout.clientURL(localNode.address))
+        }
         host.printLine("etcd is running with \(localNode.name) as its only member")
         await warnOfEarlierReleases(names, etcd: layout.clientURL(localNode.address))
         state = try await recovery.inspect(voters: 1)
         if let obstacle = recovery.promotionBlocker(state) {
-            return host.printLine("WARNING: \(localNode.name) is not promoted because \(obstacle), then repeat this command.")
+            return host.printLine(
+                "WARNING: \(localNode.name) is not promoted because \(obstacle), then repeat this command.")
         }
         try await recovery.requestPromotion(state)
         guard try await LocalMember(host).page("patroni") != nil else {
@@ -105,7 +114,8 @@ struct RemoveProcedure: Sendable {
     private func requireUnreachable(of address: String, _ label: String, advice: String = "patroni leave")
         async throws(NodeError)
     {
-        for port in [layout.ports.etcdPeers, layout.ports.restAPI] where await SetupPreflight.isListening(port, at: address) {
+        for port in [layout.ports.etcdPeers, layout.ports.restAPI]
+        where await SetupPreflight.isListening(port, at: address) {
             throw NodeError("\(label) is not gone, it answers on port \(port): run \(advice) there")
         }
     }

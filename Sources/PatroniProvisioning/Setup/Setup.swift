@@ -39,7 +39,9 @@ struct Setup {
         try node.write(layout)
         while var plan = node.plan {
             try await performNextStep(plan)
-            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.nextStep }).dropFirst().first else { break }
+            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.nextStep }).dropFirst().first else {
+                break
+            }
             plan.nextStep = next
             node.stage = .settingUp(plan)
             try node.write(layout)
@@ -69,7 +71,9 @@ struct Setup {
             guard node.role != .witness else { return }
             try await plan.existingServer?.stopAndDisable(host)
             let parent = FilePath(plan.postgresSetting("data_dir")).parent
-            if !FileReading.exists(parent) { try OwnedFile.createDirectory(parent, of: layout.postgresUser, mode: 0o755) }
+            if !FileReading.exists(parent) {
+                try OwnedFile.createDirectory(parent, of: layout.postgresUser, mode: 0o755)
+            }
             if plan.adoptsExistingServer {
                 try await database.prepareAdoptedConfigurationFiles()
             } else if node.role == .founder {
@@ -77,7 +81,9 @@ struct Setup {
             }
         case .configuration:
             guard node.role != .witness else { return }
-            try OwnedFile.write(layout.configurationFile, LocalConfigurationFile.text(plan.settings), for: .group(of: layout.postgresUser))
+            try OwnedFile.write(
+                layout.configurationFile, LocalConfigurationFile.text(plan.settings),
+                for: .group(of: layout.postgresUser))
         case .agent: break
         }
     }

@@ -44,8 +44,10 @@ struct SetupPlan: Sendable, Equatable {
 
     var json: JSON {
         [
-            "next": .string(nextStep.rawValue), "settings": .object(settings), "files": JSON(stringDictionary: pemFiles),
-            "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null, "adopts": .bool(adoptsExistingServer),
+            "next": .string(nextStep.rawValue), "settings": .object(settings),
+            "files": JSON(stringDictionary: pemFiles),
+            "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null,
+            "adopts": .bool(adoptsExistingServer),
             "ends_idle_etcd": .bool(stopsIdleEtcd), "superseded_files": JSON(stringDictionary: supersededFiles),
         ]
     }

@@ -69,7 +69,8 @@ struct SetupPreflight: Sendable {
         let names = (try? FileReading.names(in: layout.configurationDirectory)) ?? []
         if let file = names.first(where: { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }) {
             throw NodeError(
-                "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first")
+                "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first"
+            )
         }
         guard OwnedFile.isEmpty(layout.certificateDirectory) else {
             throw NodeError("\(layout.certificateDirectory) holds files: if they are not in use, move them away first")

@@ -41,7 +41,8 @@ struct FrozenLeaderCheck {
         guard !world.dcsFaults.isAnyActive, world.network.isHealthy else { return false }
         return world.members.allSatisfy { member in
             if member.isSpare { return true }
-            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
+            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused,
+                !life.isShutdownRequested,
                 // An operator's request, such as a restart, waits for the server.
                 life.operatorJobCount == 0,
                 !member.isDiskStalled

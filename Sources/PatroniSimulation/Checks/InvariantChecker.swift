@@ -40,7 +40,8 @@ struct InvariantChecker {
         checkSingleWriter(world)
         checkPromotions(world)
         if let leader = frozenLeaderCheck.overdueLeader(world) {
-            world.recordViolation(.frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
+            world.recordViolation(
+                .frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
         }
         if let problem = clusterPromotion.check(world) { world.recordViolation(.standbyLeader, problem) }
     }
@@ -72,7 +73,8 @@ struct InvariantChecker {
                 .oneWriter, "\(world.members[idle].name) goes on accepting writes beside another primary")
         }
         if leaseHolders > 1 {
-            world.recordViolation(.oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
+            world.recordViolation(
+                .oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
         } else if world.plan.hasFencer, !isSpared, !isAnyMemberPaused(world) {
             let names = world.members.filter { world.fleet.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
             world.recordViolation(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
@@ -114,7 +116,8 @@ struct InvariantChecker {
         }
         if let mixing = world.fleet.mixedWALEvents.first {
             let (standby, upstream) = (world.fleet[mixing.standby].name, world.fleet[mixing.upstream].name)
-            world.recordViolation(.noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
+            world.recordViolation(
+                .noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
     }
 
@@ -140,11 +143,16 @@ struct InvariantChecker {
             // Forget the recorded promotion if the new primary's WAL does not contain it. With a manual failover the
             // operator chooses which timeline history is valid, even if the new primary fails before it records its
             // timeline.
-            if let recordedPromotion, world.fleet[promotion.server].files?.wal.contains(recordedPromotion) == false { self.recordedPromotion = nil }
+            if let recordedPromotion, world.fleet[promotion.server].files?.wal.contains(recordedPromotion) == false {
+                self.recordedPromotion = nil
+            }
         } else if !promotion.lostCommits.isEmpty {
-            world.recordViolation(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
+            world.recordViolation(
+                .noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
         }
-        if let recordedPromotion, let log = world.fleet[promotion.server].files?.wal, !log.contains(recordedPromotion), !isManual {
+        if let recordedPromotion, let log = world.fleet[promotion.server].files?.wal, !log.contains(recordedPromotion),
+            !isManual
+        {
             world.recordViolation(.noForks, "\(name) leads on WAL that does not contain the recorded history")
         }
     }
@@ -198,7 +206,8 @@ struct InvariantChecker {
             world.recordViolation(.consistentDCSKeys, "the sync key names a standby twice")
         }
         if sync.quorum < 0 || sync.quorum > sync.standbys.count {
-            world.recordViolation(.consistentDCSKeys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
+            world.recordViolation(
+                .consistentDCSKeys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
         }
     }
 
@@ -210,7 +219,8 @@ struct InvariantChecker {
         guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
             writer != leader.name, successors.version?.number ?? 0 >= leader.version?.number ?? .max
         else { return }
-        world.recordViolation(.consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
+        world.recordViolation(
+            .consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
     }
 
     /// Updates the durability guarantee after a configuration change. Disabling synchronous replication ends the
@@ -250,7 +260,8 @@ struct InvariantChecker {
     private mutating func initializeChanged(_ world: World, _ key: InitializeKey) {
         guard let found = key.identifier else { return }
         if let systemIdentifier, systemIdentifier != found {
-            world.recordViolation(.consistentDCSKeys, "the cluster has changed its identity from \(systemIdentifier) to \(found)")
+            world.recordViolation(
+                .consistentDCSKeys, "the cluster has changed its identity from \(systemIdentifier) to \(found)")
         }
         systemIdentifier = found
     }
@@ -273,11 +284,13 @@ struct InvariantChecker {
     /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
     /// `maximum_lag_on_failover`, as in a normal election.
     private func checkBoundedLoss(_ world: World, _ incarnation: Incarnation, _ seen: Observation) {
-        guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover, case .cluster(let cluster) = seen.dcs,
+        guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover,
+            case .cluster(let cluster) = seen.dcs,
             let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.wal,
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
-        world.recordViolation(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+        world.recordViolation(
+            .boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
     }
 
     /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
@@ -303,11 +316,15 @@ struct InvariantChecker {
             default: false
             }
         if !isAllowed {
-            world.recordViolation(.maintenanceModeRespected, "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
+            world.recordViolation(
+                .maintenanceModeRespected,
+                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
         }
     }
 
-    mutating func recordPromotionRequest(_ world: World, _ incarnation: Incarnation) { promotionRequestTimes[incarnation.member] = world.now }
+    mutating func recordPromotionRequest(_ world: World, _ incarnation: Incarnation) {
+        promotionRequestTimes[incarnation.member] = world.now
+    }
 
     /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was
     /// suspended because another member might have become the leader.

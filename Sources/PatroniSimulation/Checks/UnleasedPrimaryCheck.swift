@@ -19,7 +19,9 @@ struct UnleasedPrimaryCheck {
     mutating func overdueMembers(_ world: World) -> [Int] {
         var found: [Int] = []
         for index in unleasedSince.indices {
-            guard world.fleet.acceptsWrites(on: ServerID(index)), couldBeStoppedWithoutLease(world.members[index], world) else {
+            guard world.fleet.acceptsWrites(on: ServerID(index)),
+                couldBeStoppedWithoutLease(world.members[index], world)
+            else {
                 unleasedSince[index] = nil
                 continue
             }

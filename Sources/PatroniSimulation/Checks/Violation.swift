@@ -1,6 +1,6 @@
 // The invariants and their violations.
 
-/// The invariants, numbered as in docs/simulator.md.
+/// The invariants, numbered as in docs/dev/simulator.md.
 enum Invariant: Int, CaseIterable {
     case oneWriter = 1
     case noLostCommits

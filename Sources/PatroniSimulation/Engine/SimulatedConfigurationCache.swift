@@ -35,7 +35,8 @@ final class SimulatedConfigurationCache {
 
     /// Returns the member's layered configuration. `copy` is the dynamic configuration as saved in the member's data
     /// directory.
-    func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration? {
+    func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration?
+    {
         let key = "\(member) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }
         let loaded = LocalConfiguration(values: localConfigurationValues(plan, member, tags: tags))

@@ -9,13 +9,18 @@ extension FactRequest {
     var traceText: String {
         switch self {
         case .statusOfPeers: "statusOfPeers"
-        case .failsafe(let members, by: let deadline): "failsafe(\(members), by: \(deadline))"
+        case .failsafe(let members, by: let deadline): "failsafe([\(Self.sortedText(members))], by: \(deadline))"
         case .upstream(.nobody): "upstream(FollowTarget.nobody)"
         case .upstream(.member(let name)): "upstream(FollowTarget.member(\(name)))"
         case .upstream(.remote): "upstream(FollowTarget.remote)"
         case .leaderReachability(let leader, let members): "whoHears(\(leader), \(members))"
         case .liveness: "liveness"
         }
+    }
+
+    /// The entries are sorted because the order of a dictionary differs from one process to the next.
+    private static func sortedText(_ members: [MemberName: String]) -> String {
+        members.map { "\($0.key): \($0.value.debugDescription)" }.sorted().joined(separator: ", ")
     }
 }
 

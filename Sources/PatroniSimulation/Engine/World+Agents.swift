@@ -20,7 +20,8 @@ extension World {
         let settings = keeper.cluster
         let time = SimulatedTime(world: self, incarnationID: incarnation.number)
         let first = StatusSnapshot(
-            name: members[index].name, scope: "model", patroniVersion: "0", serverObservedAt: time.now, settings: settings,
+            name: members[index].name, scope: "model", patroniVersion: "0", serverObservedAt: time.now,
+            settings: settings,
             nextCycleDueAt: time.now + settings.loopWait)
         let dcs = makeDCS(incarnation, DCSTimings(settings))
         let server = SimulatedServer(world: self, incarnationID: incarnation.number)
@@ -44,7 +45,11 @@ extension World {
         trace.log(now, .member(index), "the agent starts")
         Task { @Sendable [number = incarnation.number] in
             do throws(StartFailure) {
-                if try await agent.connect() { handleAgentExit(number, await agent.run()) } else { handleAgentExit(number, .requested) }
+                if try await agent.connect() {
+                    handleAgentExit(number, await agent.run())
+                } else {
+                    handleAgentExit(number, .requested)
+                }
             } catch { handleAgentExit(number, .halted(error.description)) }
         }
     }

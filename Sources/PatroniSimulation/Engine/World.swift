@@ -92,7 +92,8 @@ final class World: @unchecked Sendable {
 
     /// Processes the next event and all of its immediate effects. Returns false if there is no event before `end`.
     func takeStep(by end: Moment) -> Bool {
-        guard violation == nil, !isOver, let next = events.nextEventTime, next <= end, let event = events.popFirst() else {
+        guard violation == nil, !isOver, let next = events.nextEventTime, next <= end, let event = events.popFirst()
+        else {
             return false
         }
         now = event.at

@@ -104,7 +104,9 @@ extension FaultChain {
     }
 
     private static func unreachabilityFault(_ source: inout RandomSource, _ role: Int) -> Fault {
-        source.pick([.dcsPartition(role), .noResponsesFromDCS(role), .isolation(role), .nodeCrash(role), .nodeFreeze(role)])
+        source.pick([
+            .dcsPartition(role), .noResponsesFromDCS(role), .isolation(role), .nodeCrash(role), .nodeFreeze(role),
+        ])
     }
 
     private static func drawForAnyMode(_ source: inout RandomSource) -> [Link] {
@@ -118,7 +120,8 @@ extension FaultChain {
             return [
                 Link(unreachabilityFault(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
                 Link(
-                    wait: .until(moment, source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 1),
+                    wait: .until(moment, source.duration(.zero...(.seconds(1)))),
+                    fault: unreachabilityFault(&source, 1),
                     duration: source.duration(.seconds(20)...(.seconds(90)))),
             ]
         default: return drawCrashAndRestart(&source)
@@ -130,7 +133,8 @@ extension FaultChain {
         [
             Link(.serverCrash(0), for: .seconds(1)),
             Link(
-                wait: .until(.serverStarted(0), source.duration(.zero...(.seconds(2)))), fault: unreachabilityFault(&source, 0),
+                wait: .until(.serverStarted(0), source.duration(.zero...(.seconds(2)))),
+                fault: unreachabilityFault(&source, 0),
                 duration: source.duration(.seconds(30)...(.seconds(100)))),
         ]
     }
@@ -144,7 +148,9 @@ extension FaultChain {
             // standby.
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
-                Link(wait: .until(.standbyNamesLoosened(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
+                Link(
+                    wait: .until(.standbyNamesLoosened(0), .zero), fault: unreachabilityFault(&source, 0),
+                    duration: source.duration(long)),
             ]
         case 1:
             // The primary chooses a synchronous standby that no longer receives WAL.
@@ -154,7 +160,8 @@ extension FaultChain {
                     .nodeCrash(1), after: source.duration(.seconds(2)...(.seconds(20))),
                     for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.syncStandbyAdded(0), source.duration(.zero...(.seconds(1)))), fault: unreachabilityFault(&source, 0),
+                    wait: .until(.syncStandbyAdded(0), source.duration(.zero...(.seconds(1)))),
+                    fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
         case 2: return drawCrashAndRestart(&source)
@@ -169,7 +176,9 @@ extension FaultChain {
                 Link(
                     .nodeCrash(2), after: source.duration(.milliseconds(200)...(.seconds(4))),
                     for: source.duration(.seconds(30)...(.seconds(80)))),
-                Link(wait: .until(.syncStandbyAdded(0), .zero), fault: unreachabilityFault(&source, 0), duration: source.duration(long)),
+                Link(
+                    wait: .until(.syncStandbyAdded(0), .zero), fault: unreachabilityFault(&source, 0),
+                    duration: source.duration(long)),
             ]
         }
     }
@@ -182,7 +191,9 @@ extension FaultChain {
             source.chance(50)
             ? [
                 // One replica is lagging when the primary's host fails.
-                Link(.oneWayPartition(from: 0, to: source.pick([1, 2])), for: source.duration(.seconds(2)...(.seconds(8)))),
+                Link(
+                    .oneWayPartition(from: 0, to: source.pick([1, 2])),
+                    for: source.duration(.seconds(2)...(.seconds(8)))),
                 Link(.nodeCrash(0), after: source.duration(.milliseconds(200)...(.seconds(3))), for: long),
             ]
             : [
@@ -228,7 +239,8 @@ extension FaultChain {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))
         let second: Fault = source.pick([
-            .peerPartition(0), .peerPartition(1), .oneWayPartition(from: 0, to: 1), .oneWayPartition(from: 1, to: 0), .agentFreeze(0),
+            .peerPartition(0), .peerPartition(1), .oneWayPartition(from: 0, to: 1), .oneWayPartition(from: 1, to: 0),
+            .agentFreeze(0),
             .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .isolation(0),
         ])
         return [

@@ -33,11 +33,15 @@ extension HistoryPlan {
         }
         if theme == .calm { return }
         chain = FaultChain.draw(&chains, dynamicConfiguration, busy: busy)
-        if dynamicConfiguration["synchronous_mode"] != nil, dynamicConfiguration["sealed_failover"] == nil, sealing.chance(40) {
+        if dynamicConfiguration["synchronous_mode"] != nil, dynamicConfiguration["sealed_failover"] == nil,
+            sealing.chance(40)
+        {
             chain = FaultChain.drawSealing(&sealing, busy: busy)
         }
         if theme == .sealing, sealing.chance(70) { chain = FaultChain.drawOneWayPartition(&sealing, busy: busy) }
-        for _ in 0..<(2 + source.below(8)) { faults.append(Self.drawFault(&source, count, busy: busy, ends: faultsEnd)) }
+        for _ in 0..<(2 + source.below(8)) {
+            faults.append(Self.drawFault(&source, count, busy: busy, ends: faultsEnd))
+        }
         drawHungServer(busy: busy)
         drawAdverseConditions(busy: busy)
         faults.sort { $0.start < $1.start }
@@ -153,7 +157,8 @@ extension HistoryPlan {
         if source.chance(45) {
             let member = source.below(count)
             planned.trigger = source.pick([
-                .leaderLockRenewed(member), .leaderLockAcquired(member), .promotionSignalled(member), .promoted(member), .leaderLockReleased(member),
+                .leaderLockRenewed(member), .leaderLockAcquired(member), .promotionSignalled(member), .promoted(member),
+                .leaderLockReleased(member),
                 .stopRequested(member), .syncWritten(member), .standbyNamesSet(member),
             ])
         }
@@ -186,7 +191,8 @@ extension HistoryPlan {
         }
     }
 
-    private static func drawCommand(_ source: inout RandomSource, _ count: Int, _ theme: HistoryMode) -> OperatorCommand {
+    private static func drawCommand(_ source: inout RandomSource, _ count: Int, _ theme: HistoryMode) -> OperatorCommand
+    {
         let member = source.below(count)
         switch source.below(theme == .pause ? 12 : 11) {
         case 0, 1: return .switchover(to: source.chance(50) ? nil : member)

@@ -17,7 +17,8 @@ extension HistoryPlan {
         if source.chance(80) { hasFencer = true }
         if source.chance(25) { dynamicConfiguration["maximum_lag_on_failover"] = 10_000 }
         if source.chance(isRequired ? 70 : 30) {
-            let silence = dynamicConfiguration["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
+            let silence =
+                dynamicConfiguration["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
             chain = FaultChain.drawSuccession(&source, silence: silence, busy: busy)
         }
         for _ in 0..<source.below(3) {

@@ -155,11 +155,16 @@ extension World {
 
     private func peerLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
         members.indices.filter { $0 != member }.flatMap { other in
-            [(NetworkNode.member(member), NetworkNode.member(other)), (NetworkNode.member(other), NetworkNode.member(member))]
+            [
+                (NetworkNode.member(member), NetworkNode.member(other)),
+                (NetworkNode.member(other), NetworkNode.member(member)),
+            ]
         }
     }
 
-    private func dcsLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] { [(.member(member), .dcs), (.dcs, .member(member))] }
+    private func dcsLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
+        [(.member(member), .dcs), (.dcs, .member(member))]
+    }
 
     private func setUnreachable(_ member: Int, _ isOn: Bool) {
         setBlocked(peerLinks(member) + dcsLinks(member) + remoteLinks(member), isOn)

@@ -48,7 +48,9 @@ extension World {
     }
 
     private func restart(_ member: Int) {
-        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else { return }
+        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else {
+            return
+        }
         incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.restart(RestartRequest())
@@ -57,7 +59,9 @@ extension World {
     }
 
     private func reinitialize(_ member: Int, force: Bool) {
-        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else { return }
+        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else {
+            return
+        }
         incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)

@@ -25,12 +25,16 @@ extension World {
             return
         }
         guard activeFaults == 0, InvariantChecker.healthProblem(self) == nil, dcs.cluster.failover == nil,
-            members.allSatisfy({ !$0.wasPaused && $0.incarnation?.operatorJobCount == 0 && $0.incarnation?.isShutdownRequested == false })
+            members.allSatisfy({
+                !$0.wasPaused && $0.incarnation?.operatorJobCount == 0 && $0.incarnation?.isShutdownRequested == false
+            })
         else { return after(.seconds(5)) { self.restoreDCS(restore) } }
         let before = faultAndCommandCount
         setOutage(true, true)
         after(restore.outage) {
-            if self.faultAndCommandCount == before { self.replaceDCS(with: restore.isEmpty ? ModelDCS() : backup, restore) }
+            if self.faultAndCommandCount == before {
+                self.replaceDCS(with: restore.isEmpty ? ModelDCS() : backup, restore)
+            }
             self.setOutage(false, true)
         }
     }

@@ -23,7 +23,9 @@ struct FaultyDCS: DCSClient {
     // MARK: Injected bugs
 
     private func unknownAsGranted(_ outcome: LeaderLockResponse) -> LeaderLockResponse {
-        if bug == .timeoutTreatedAsSuccess, case .unknown = outcome { return .held(for: world.incarnations[incarnationID].timings.ttl) }
+        if bug == .timeoutTreatedAsSuccess, case .unknown = outcome {
+            return .held(for: world.incarnations[incarnationID].timings.ttl)
+        }
         return outcome
     }
 

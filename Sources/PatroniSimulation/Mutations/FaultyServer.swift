@@ -38,7 +38,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        if bug == .releasesLockBeforeStop, mode != .immediate { _ = await inner.cancellableDelay(.seconds(10)...(.seconds(20))) }
+        if bug == .releasesLockBeforeStop, mode != .immediate {
+            _ = await inner.cancellableDelay(.seconds(10)...(.seconds(20)))
+        }
         try await inner.stop(mode, by: deadline)
     }
 

@@ -6,7 +6,7 @@ import PatroniPorts
 /// One deliberate bug: either removed decision rules, or a simulated component that violates its contract.
 package struct Mutation: Sendable {
     let name: String
-    /// The description of the bug for the table in docs/simulator.md.
+    /// The description of the bug for the table in docs/dev/simulator.md.
     let summary: String
     /// The kind of simulation run that reveals the bug.
     let mode: HistoryMode
@@ -23,7 +23,8 @@ package struct Mutation: Sendable {
     }
 
     init(
-        _ name: String, _ summary: String, _ mode: HistoryMode, _ invariants: Set<Invariant>, within seedLimit: Int, _ kind: Kind
+        _ name: String, _ summary: String, _ mode: HistoryMode, _ invariants: Set<Invariant>, within seedLimit: Int,
+        _ kind: Kind
     ) {
         self.name = name
         self.summary = summary
@@ -253,13 +254,16 @@ extension Mutation {
 
     private static let paused: [Mutation] = [
         Mutation(
-            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .pause, [.maintenanceModeRespected],
+            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .pause,
+            [.maintenanceModeRespected],
             within: 500, .withoutRules(["leader-race/paused-standby", "holding-the-lock/paused-standby"])),
         Mutation(
-            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .pause, [.maintenanceModeRespected],
+            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .pause,
+            [.maintenanceModeRespected],
             within: 500, .withoutRules(["recovery/paused", "recovery/paused-leader"])),
         Mutation(
-            "demotes-in-pause", "A primary steps down in maintenance mode.", .pause, [.maintenanceModeRespected], within: 500,
+            "demotes-in-pause", "A primary steps down in maintenance mode.", .pause, [.maintenanceModeRespected],
+            within: 500,
             .withoutRules(["store-silent/paused", "keeping-the-leader-key/paused"])),
     ]
 

@@ -1,4 +1,4 @@
-// Reads and writes the table in docs/simulator.md that lists the mutations and the seeds that revealed them.
+// Reads and writes the table in docs/dev/simulator.md that lists the mutations and the seeds that revealed them.
 
 import PatroniPlatform
 import SystemPackage

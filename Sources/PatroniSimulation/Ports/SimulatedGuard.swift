@@ -54,7 +54,9 @@ extension World {
     /// Runs the fencer after the whole host was frozen. If writes should have been suspended in the meantime, another
     /// member might be the leader by now.
     func wakeFencer(_ member: Int) {
-        guard plan.hasFencer, let moment = members[member].suspensionDueAt, now > moment + .milliseconds(500) else { return }
+        guard plan.hasFencer, let moment = members[member].suspensionDueAt, now > moment + .milliseconds(500) else {
+            return
+        }
         trace.log(now, .member(member), "the fencer has overslept")
         fence(member)
     }
@@ -77,7 +79,9 @@ extension World {
         fleet.advance(to: now)
         // With `fencer.mode: off` a fencer exists only while a promotion is pending.
         guard plan.hasFencer || fleet[ServerID(member)].phase.isPromoting else { return }
-        guard fleet.acceptsWrites(on: ServerID(member)) || fleet[ServerID(member)].phase.isBecomingPrimary else { return }
+        guard fleet.acceptsWrites(on: ServerID(member)) || fleet[ServerID(member)].phase.isBecomingPrimary else {
+            return
+        }
         statistics.fencings += 1
         trace.record(now, .member(member), "fenced")
         trace.log(now, .member(member), "the fencer kills PostgreSQL")

@@ -18,10 +18,13 @@ struct SimulatedHost: AgentHost {
         let own = world.incarnations[incarnationID]
         await world.suspend(own, .milliseconds(2))
         let member = world.members[own.member]
-        return LocalConfiguration(values: world.configurations.localConfigurationValues(world.plan, member.configuredAs, tags: member.tags))
+        return LocalConfiguration(
+            values: world.configurations.localConfigurationValues(world.plan, member.configuredAs, tags: member.tags))
     }
 
-    func saveDynamicConfiguration(_ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource) async -> String? {
+    func saveDynamicConfiguration(
+        _ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource
+    ) async -> String? {
         await write { $0.savedConfiguration = (try? JSON.parse(copy.text))?.object }
     }
 
@@ -39,10 +42,13 @@ struct SimulatedHost: AgentHost {
         await write { $0.hasHadOtherMembers = true }
     }
 
-    func hasHadOtherMembers(in directory: FilePath) async -> Bool { world.members[world.incarnations[incarnationID].member].hasHadOtherMembers }
+    func hasHadOtherMembers(in directory: FilePath) async -> Bool {
+        world.members[world.incarnations[incarnationID].member].hasHadOtherMembers
+    }
 
     /// Persists the lease for the next agent, on the member's own clock.
-    func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
+    func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
+    {
         let own = world.incarnations[incarnationID]
         if own.isDead || world.members[own.member].isDiskStalled { return false }
         world.members[own.member].persistedLease = note

@@ -70,7 +70,9 @@ struct SimulatedKeyServer: KeyServer {
         let response = try await request(.leader, by: deadline) { dcs, now in
             (ttl: dcs.keepAlive(id, at: now), leads: dcs.cluster.leader?.session == id)
         }
-        if response.value.ttl != nil, response.value.leads { world.fireTriggers(.leaderLockRenewed(incarnation.member)) }
+        if response.value.ttl != nil, response.value.leads {
+            world.fireTriggers(.leaderLockRenewed(incarnation.member))
+        }
         return response.value.ttl.map { SessionGrant(id: id, validity: $0, revision: response.revision) }
     }
 
@@ -80,14 +82,17 @@ struct SimulatedKeyServer: KeyServer {
         try await request(isNewest ? quorumReadConsistency : .anyServer, by: deadline) { dcs, _ in dcs.read() }.value
     }
 
-    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyChangeCheck {
+    func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError)
+        -> KeyChangeCheck
+    {
         try await request(quorumReadConsistency, by: deadline) { dcs, _ in dcs.checkForChanges(after: revision) }.value
     }
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         let (world, member) = (world, incarnation.member)
-        let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors].contains(
-            write.key)
+        let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors]
+            .contains(
+                write.key)
         defer { fireTriggers(write) }
         let written = try await request(
             by: deadline, detour: isDelayable ? world.dcsFaults.delayedWrites[member] ?? .zero : .zero
@@ -111,7 +116,9 @@ struct SimulatedKeyServer: KeyServer {
         if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
             world.fireTriggers(.syncWritten(incarnation.member))
         }
-        if write.operations.last == .delete(ClusterKey.leader) { world.fireTriggers(.leaderLockReleased(incarnation.member)) }
+        if write.operations.last == .delete(ClusterKey.leader) {
+            world.fireTriggers(.leaderLockReleased(incarnation.member))
+        }
     }
 
     // MARK: Watching
@@ -185,7 +192,8 @@ extension World {
             return
         }
         let number = life.watchStream.number
-        life.watchStream.lastArrival = max(life.watchStream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
+        life.watchStream.lastArrival = max(
+            life.watchStream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
         at(life.watchStream.lastArrival) {
             life.deliver {
                 guard !life.isDead, life.watchStream.number == number else { return }

@@ -47,7 +47,8 @@ struct SimulatedPeers: PeerClient {
         let own = incarnation
         let names = circle.keys.sorted()
         let silence: FailsafeReply.Response =
-            world.plan.injectedBug == .timeoutTreatedAsConsent ? .accepted(nil, for: nil) : .unreachable("no answer in time")
+            world.plan.injectedBug == .timeoutTreatedAsConsent
+            ? .accepted(nil, for: nil) : .unreachable("no answer in time")
         let unanswered = names.map { FailsafeReply(name: $0, response: silence) }
         if names.isEmpty { return [] }
         if await isAnsweredByOtherCluster(names) {
@@ -72,7 +73,8 @@ struct SimulatedPeers: PeerClient {
     private func consentWithoutPromise(of circle: [MemberName: String], by deadline: Moment) async -> [FailsafeReply] {
         let members = world.dcs.cluster.members.filter { circle[$0.name] != nil }
         return await status(of: members, by: deadline).map {
-            FailsafeReply(name: $0.name, response: $0.isReachable ? .accepted(nil, for: nil) : .unreachable("no answer"))
+            FailsafeReply(
+                name: $0.name, response: $0.isReachable ? .accepted(nil, for: nil) : .unreachable("no answer"))
         }
     }
 
@@ -99,7 +101,9 @@ struct SimulatedPeers: PeerClient {
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: nil) { number in
             world.at(end) { world.complete(own, number, HeartbeatResponse?.none) }
-            world.sendHeartbeat(own.member, member.name, of: leader, on: version) { world.complete(self.incarnation, number, $0) }
+            world.sendHeartbeat(own.member, member.name, of: leader, on: version) {
+                world.complete(self.incarnation, number, $0)
+            }
         }
     }
 
@@ -116,7 +120,8 @@ struct SimulatedPeers: PeerClient {
 
     /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[incarnation.member].reachesOtherCluster, let sender = incarnation.agent?.ports.status.current.identity
+        guard world.members[incarnation.member].reachesOtherCluster,
+            let sender = incarnation.agent?.ports.status.current.identity
         else {
             return false
         }
@@ -151,7 +156,9 @@ extension World {
     ) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         send(from: from, to: to) { [self] in
-            guard let life = members[to].incarnation, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
+            guard let life = members[to].incarnation, !life.isDead, !life.isFrozen, let agent = life.agent else {
+                return
+            }
             arrive(to, life.number, agent)
         }
     }
@@ -232,7 +239,8 @@ extension World {
         // restarts.
         let life = members[to].incarnation
         send(from: from, to: to) { [self] in
-            guard let life, members[to].incarnation === life, !life.isDead, !life.isFrozen, let agent = life.agent else {
+            guard let life, members[to].incarnation === life, !life.isDead, !life.isFrozen, let agent = life.agent
+            else {
                 return
             }
             Task { @Sendable in await agent.handleStepDown(of: leader) }
@@ -240,7 +248,9 @@ extension World {
     }
 
     private func sendFailsafeReply(_ life: Int, _ to: Int, _ from: Int, _ answer: FailsafeConsent, _ requestID: Int) {
-        guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
+        guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else {
+            return
+        }
         let response: FailsafeReply.Response =
             switch answer {
             case .accepted(let position, let time): .accepted(position, for: time)

@@ -67,10 +67,14 @@ extension SimulatedServer {
         await divergence(from: world.fleet.server(named: leader.name))
     }
 
-    func divergence(from remote: StandbyClusterSource) async -> Divergence { await divergence(from: server(of: remote)) }
+    func divergence(from remote: StandbyClusterSource) async -> Divergence {
+        await divergence(from: server(of: remote))
+    }
 
     private func divergence(from other: ServerID?) async -> Divergence {
-        guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else { return .unknown("called off") }
+        guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else {
+            return .unknown("called off")
+        }
         if isDiskStalled { return .unknown("the control data can't be read") }
         let found = world.fleet.divergence(of: id, from: other, at: world.now)
         log("compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).text)")

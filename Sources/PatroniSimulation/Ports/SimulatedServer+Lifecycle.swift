@@ -149,7 +149,10 @@ extension SimulatedServer {
     }
 
     private func setSuspended(_ isHeld: Bool) {
-        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.fleet[id].hasPostmaster { return }
+        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.fleet[id].hasPostmaster
+        {
+            return
+        }
         log(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
         if !isHeld { world.checks.checkResume(world, incarnation) }
         world.setSuspended(member, isHeld)

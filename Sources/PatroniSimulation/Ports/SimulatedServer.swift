@@ -29,7 +29,9 @@ struct SimulatedServer: AllServerCapabilities {
     }
 
     /// Waits for a random time in `span`, even if the task is cancelled.
-    func uninterruptibleDelay(_ span: ClosedRange<Duration>) async { await world.suspend(incarnation, world.random.duration(span)) }
+    func uninterruptibleDelay(_ span: ClosedRange<Duration>) async {
+        await world.suspend(incarnation, world.random.duration(span))
+    }
 
     /// Simulates a disk write, which cannot be cancelled and does not complete while the disk is stalled.
     func simulateDiskWrite(_ span: ClosedRange<Duration>) async {
@@ -41,7 +43,9 @@ struct SimulatedServer: AllServerCapabilities {
     /// before each change.
     func checkPermission(asPrimary: Bool = false) throws(JobFailure) {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
+        if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) {
+            throw JobFailure(refusal)
+        }
     }
 
     /// Waits for as long as the disk is stalled, as a disk operation would.
@@ -76,9 +80,12 @@ struct SimulatedServer: AllServerCapabilities {
             let rest = globalTime(deadline) - world.now
             if rest > .zero { await world.suspend(incarnation, rest) }
         }
-        guard !incarnation.isDead else { return ServerObservation(directory: .inaccessible("the agent is gone"), status: .stopped) }
+        guard !incarnation.isDead else {
+            return ServerObservation(directory: .inaccessible("the agent is gone"), status: .stopped)
+        }
         if world.members[member].baseBackupID != nil, world.members[member].baseBackupOwner != incarnationID {
-            return ServerObservation(directory: .inaccessible("a program of an earlier agent works there"), status: .stopped)
+            return ServerObservation(
+                directory: .inaccessible("a program of an earlier agent works there"), status: .stopped)
         }
         let status = status
         var look = ServerObservation(
@@ -139,7 +146,9 @@ struct SimulatedServer: AllServerCapabilities {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         incarnation.hasSynchronousNames = true
         if world.fleet[id].synchronousNames != text { try await write(names: text) }
-        guard text?.isEmpty == false, world.fleet[id].hasPostmaster, world.plan.injectedBug != .trustsStandbyNamesTooEarly else { return }
+        guard text?.isEmpty == false, world.fleet[id].hasPostmaster,
+            world.plan.injectedBug != .trustsStandbyNamesTooEarly
+        else { return }
         let end = time.now + .milliseconds(400)
         if !(await waitUntil(min(deadline, end), { world.fleet.commitsWait(on: id) })) {
             throw JobFailure("the checkpointer is busy, and commits don't wait")

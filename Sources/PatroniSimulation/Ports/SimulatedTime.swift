@@ -27,7 +27,8 @@ struct SimulatedTime: TimeSource {
     func sleep(until deadline: Moment) async {
         let own = incarnation
         if own.isDead {
-            own.timeAfterDeath = max(own.timeAfterDeath + .milliseconds(1), min(deadline, own.timeAfterDeath + .seconds(3600)))
+            own.timeAfterDeath = max(
+                own.timeAfterDeath + .milliseconds(1), min(deadline, own.timeAfterDeath + .seconds(3600)))
             await world.stepDeadAgent(own)
             return
         }

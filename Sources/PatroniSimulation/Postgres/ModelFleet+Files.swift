@@ -124,7 +124,8 @@ extension ModelFleet {
             ownState.timeline > local.timeline
         else { return }
         let pieces = DivergenceCheck.unreplayedRanges(
-            after: local, newest: ownState.timeline, ownState.history, leaderTimeline: otherState.timeline, history: otherState.history)
+            after: local, newest: ownState.timeline, ownState.history, leaderTimeline: otherState.timeline,
+            history: otherState.history)
         let isForeign = pieces.map { $0.contains { !ownState.agrees(with: otherState, on: $0.timeline) } } ?? true
         guard isForeign else { return }
         let log = ownState.upTo(local.timeline)

@@ -78,7 +78,8 @@ extension ModelFleet {
         var target = servers.span[source].lsnHistory.position(at: now - link(source, index).latency)
         if !link(index, source).isOpen {
             // Without acknowledgements the connection's buffers fill up.
-            target = min(target, LSN(servers[source].senders[place].flushed.rawValue + settings.maximumUnconfirmedBytes))
+            target = min(
+                target, LSN(servers[source].senders[place].flushed.rawValue + settings.maximumUnconfirmedBytes))
         }
         let own = servers[index].walEnd
         guard target > own else {
@@ -98,7 +99,8 @@ extension ModelFleet {
     private mutating func bufferWhileFrozen(_ index: Int) {
         guard let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index,
             !servers[source].isFrozen, link(source, index).isOpen,
-            servers[source].senders.contains(where: { $0.connectionNumber == number }), let log = servers[source].files?.wal
+            servers[source].senders.contains(where: { $0.connectionNumber == number }),
+            let log = servers[source].files?.wal
         else { return }
         let own = servers[index].walEnd
         let target = min(
@@ -168,7 +170,9 @@ extension ModelFleet {
     }
 
     func position(of slot: ModelSlot, on index: Int) -> LSN {
-        guard let sender = servers[index].senders.last(where: { $0.standby == slot.owner }) else { return slot.restartLSN }
+        guard let sender = servers[index].senders.last(where: { $0.standby == slot.owner }) else {
+            return slot.restartLSN
+        }
         return max(slot.restartLSN, sender.flushed)
     }
 }

@@ -61,7 +61,8 @@ extension ModelFleet {
     package func streams(of id: ServerID) -> [ModelStream]? {
         let server = servers[id.index]
         guard server.phase.acceptsConnections, !server.isFrozen else { return nil }
-        let words = server.phase == .primary ? server.syncRule.syncStates(server.senders) : server.senders.map { _ in "async" }
+        let words =
+            server.phase == .primary ? server.syncRule.syncStates(server.senders) : server.senders.map { _ in "async" }
         return zip(server.senders, words).map { sender, word in
             ModelStream(
                 name: servers[sender.standby].name, isStreaming: sender.isStreaming, syncState: word,
@@ -74,7 +75,8 @@ extension ModelFleet {
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
         guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
         return SynchronousStatus(
-            standbyNames: servers[id.index].synchronousNames ?? "", commitLevel: "on", position: servers[id.index].walEnd,
+            standbyNames: servers[id.index].synchronousNames ?? "", commitLevel: "on",
+            position: servers[id.index].walEnd,
             streams: streams.map {
                 StandbyStream(
                     name: $0.name, isStreaming: $0.isStreaming, syncState: $0.syncState, written: $0.flushed,

@@ -16,7 +16,8 @@ extension ModelFleet {
     /// Returns whether the upstream receives the replica's feedback.
     func isReplying(_ sender: ModelSender, of index: Int) -> Bool {
         let standby = sender.standby
-        return servers[standby].receiver.connectionNumber == sender.connectionNumber && servers[standby].phase.hasReceiver
+        return servers[standby].receiver.connectionNumber == sender.connectionNumber
+            && servers[standby].phase.hasReceiver
             && !servers[standby].isFrozen && !servers[index].isFrozen && link(standby, index).isOpen
     }
 
@@ -82,7 +83,8 @@ extension ModelFleet {
         servers[index].files?.knownTimeline = max(mine.knownTimeline, theirs.knownTimeline)
         servers[source].senders.append(
             ModelSender(
-                standby: index, connectionNumber: connectionCount, flushed: mine.wal.end, replayed: mine.replayed, lastReply: now,
+                standby: index, connectionNumber: connectionCount, flushed: mine.wal.end, replayed: mine.replayed,
+                lastReply: now,
                 isStreaming: mine.wal.end >= theirs.wal.end))
     }
 
@@ -110,7 +112,9 @@ extension ModelFleet {
                 servers[index].receiver.state = .idle(firstTry: now)
             }
             for sender in servers[index].senders
-            where servers[sender.standby].receiver.connectionNumber != sender.connectionNumber && areLinked(index, sender.standby) {
+            where servers[sender.standby].receiver.connectionNumber != sender.connectionNumber
+                && areLinked(index, sender.standby)
+            {
                 dropSender(sender.connectionNumber, of: index)
             }
         }
@@ -141,7 +145,8 @@ extension ModelFleet {
     }
 
     /// Creates and drops the members' physical slots to match the given list.
-    package mutating func setSlots(_ desired: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment) {
+    package mutating func setSlots(_ desired: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment)
+    {
         advance(to: moment)
         guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return }
         let index = id.index

@@ -116,7 +116,8 @@ package struct ModelFleet: Sendable {
             if let at = servers[index].checkpointerReloadAt { consider(at, index, .checkpointerReloaded) }
             if servers[index].phase.hasReceiver { nextReceiverEvent(index).map { consider($0.at, index, $0.turn) } }
             for sender in servers[index].senders where !isReplying(sender, of: index) {
-                consider(sender.lastReply + replicationTimeoutNanoseconds, index, .senderTimeout(sender.connectionNumber))
+                consider(
+                    sender.lastReply + replicationTimeoutNanoseconds, index, .senderTimeout(sender.connectionNumber))
             }
         }
         return best
@@ -140,7 +141,8 @@ package struct ModelFleet: Sendable {
 
     private func nextReceiverEvent(_ index: Int) -> (at: Int64, turn: InternalEvent)? {
         switch servers[index].receiver.state {
-        case .connected(_, let heard): return isReceiving(index) ? nil : (heard + replicationTimeoutNanoseconds, .receiverTimeout)
+        case .connected(_, let heard):
+            return isReceiving(index) ? nil : (heard + replicationTimeoutNanoseconds, .receiverTimeout)
         case .idle(let first):
             let internalEvent: InternalEvent
             if canConnect(index) {

@@ -79,8 +79,10 @@ package struct ModelWAL: Sendable, Hashable {
     func differsOnlyInFirstRecord(from other: ModelWAL, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
         let theirs = other.branches[last]
-        return branches[last - 1].promotionID == other.branches[last - 1].promotionID && currentBranch.timeline == theirs.timeline
-            && currentBranch.start == theirs.start && end <= theirs.end && end.rawValue <= currentBranch.start.rawValue + firstRecord
+        return branches[last - 1].promotionID == other.branches[last - 1].promotionID
+            && currentBranch.timeline == theirs.timeline
+            && currentBranch.start == theirs.start && end <= theirs.end
+            && end.rawValue <= currentBranch.start.rawValue + firstRecord
     }
 
     /// Returns the LSN up to which this WAL and `other` are identical.
@@ -106,7 +108,8 @@ package struct ModelWAL: Sendable, Hashable {
 
     /// Returns whether the same promotion started `timeline` in this WAL and in `other`.
     func agrees(with other: ModelWAL, on timeline: Timeline) -> Bool {
-        branches.last { $0.timeline == timeline }?.promotionID == other.branches.last { $0.timeline == timeline }?.promotionID
+        branches.last { $0.timeline == timeline }?.promotionID
+            == other.branches.last { $0.timeline == timeline }?.promotionID
     }
 
     /// Returns whether this WAL contains everything up to `position` that the primary with this promotion ID wrote.

@@ -12,7 +12,8 @@ package struct HistoryResult {
 enum History {
     /// Runs one simulation on the calling thread, which must not be running any other task.
     static func run(
-        _ plan: HistoryPlan, configurations: SimulatedConfigurationCache, output: ((Moment, TraceSource, String) -> Void)? = nil
+        _ plan: HistoryPlan, configurations: SimulatedConfigurationCache,
+        output: ((Moment, TraceSource, String) -> Void)? = nil
     ) -> HistoryResult {
         let world = World(plan, configurations: configurations)
         world.trace.output = output

@@ -25,7 +25,9 @@ struct Scenario {
         question = all.first ?? ""
         lines = Array(all.prefix { $0 != Self.separator })
         plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
-        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
+        plan.dynamicConfiguration = [
+            "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true],
+        ]
         plan.hasFencer = true
         plan.usesTypicalValues = true
         plan.startsTogether = false
@@ -57,7 +59,9 @@ struct Scenario {
     private static func name(_ member: Int) -> String { SimulatedMember.name(member).text }
 
     private static func object(_ text: String) throws(ParseError) -> JSONObject {
-        guard let object = (try? JSON.parse(text))?.object else { throw ParseError(description: "\(text) is no object") }
+        guard let object = (try? JSON.parse(text))?.object else {
+            throw ParseError(description: "\(text) is no object")
+        }
         return object
     }
 
@@ -66,7 +70,8 @@ struct Scenario {
         if let sentence = parts.first, let fault = Self.faults(plan.members.count)[String(sentence)] {
             let words = parts.last?.split(separator: " ") ?? []
             let lasts = parts.count > 1 && words.count == 3 ? Int(words[1]).map { Duration.seconds($0) } : nil
-            plan.faults.append(PlannedFault(fault: fault, start: start, duration: lasts ?? .seconds(3600), trigger: nil))
+            plan.faults.append(
+                PlannedFault(fault: fault, start: start, duration: lasts ?? .seconds(3600), trigger: nil))
             return
         }
         if text.hasPrefix("configure ") {
@@ -85,7 +90,8 @@ struct Scenario {
         for member in 0..<count {
             all += [
                 .agentCrash(member), .agentFreeze(member), .serverCrash(member), .serverFreeze(member),
-                .nodeCrash(member), .nodeFreeze(member), .isolation(member), .dcsPartition(member), .peerPartition(member),
+                .nodeCrash(member), .nodeFreeze(member), .isolation(member), .dcsPartition(member),
+                .peerPartition(member),
                 .stalledDisk(member),
             ]
         }

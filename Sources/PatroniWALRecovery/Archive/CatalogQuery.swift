@@ -22,7 +22,10 @@ struct CatalogQuery {
         guard var database = try await decode(CatalogSnapshot.Database.self, Self.databaseQuery, [])?.first,
             let relations = try await decode(
                 CatalogSnapshot.Relation.self, Self.relationsQuery,
-                [Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.fileNumber)), forkXID.map(String.init)]),
+                [
+                    Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.fileNumber)),
+                    forkXID.map(String.init),
+                ]),
             let types = try await decode(
                 CatalogSnapshot.DataType.self, Self.typesQuery,
                 [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])

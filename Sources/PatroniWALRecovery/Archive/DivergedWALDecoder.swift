@@ -11,18 +11,23 @@ enum DivergedWALDecoder {
     /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
     /// blocks.
     static func decode(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) {
-        do { try read(directory, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(directory)\": \(error)")) }
+        do { try read(directory, emit: emit) } catch {
+            emit(.gap("could not decode the WAL in \"\(directory)\": \(error)"))
+        }
         emit(.end)
     }
 
     private static func read(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) throws {
-        guard let divergedWAL = LostWALRepository.readRecord(in: directory), let begin = divergedWAL.preservedStartLSN, let end = divergedWAL.endLSN else {
+        guard let divergedWAL = LostWALRepository.readRecord(in: directory), let begin = divergedWAL.preservedStartLSN,
+            let end = divergedWAL.endLSN
+        else {
             return emit(.gap("could not read \"\(directory)/\(LostWALRepository.recordFile)\""))
         }
         let wal = try WALDirectory(directory, timelines: divergedWAL.timelines)
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var decoder = ChangeDecoder(
-            try CatalogFiles(in: directory).catalog, reader.format, forkLSN: divergedWAL.forkLSN, storage: SpoolFile(in: directory),
+            try CatalogFiles(in: directory).catalog, reader.format, forkLSN: divergedWAL.forkLSN,
+            storage: SpoolFile(in: directory),
             emit: emit)
         var (endsWithShutdown, isDamaged, count) = (false, false, 0)
         while reader.position < end {

@@ -27,13 +27,16 @@ package struct DivergedWALPreserver: Sendable {
     }
 
     private var repository: LostWALRepository {
-        LostWALRepository(data: server.files.dataDirectory, wal: server.files.walDirectory, directory: server.settings.lostWAL.directory)
+        LostWALRepository(
+            data: server.files.dataDirectory, wal: server.files.walDirectory,
+            directory: server.settings.lostWAL.directory)
     }
 
     /// Analyzes and preserves the WAL that the local server wrote after it diverged at `fork`. The connection string
     /// identifies a server whose catalogs supply the table names. The local server must be stopped.
     package func preserve(_ fork: Fork, catalogServer: ConnectionString) async -> DivergedWAL {
-        var divergedWAL = DivergedWAL(member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
+        var divergedWAL = DivergedWAL(
+            member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
         divergedWAL.systemIdentifier = fork.systemIdentifier
         divergedWAL.timelines = fork.localTimelines
         divergedWAL.version = server.version / 10000
@@ -60,7 +63,9 @@ package struct DivergedWALPreserver: Sendable {
             // Count the rows again if any relation files turned out to be rewritten system catalogs. Before their names
             // were resolved, those files were indistinguishable from user tables.
             let catalogFiles = known.rewrittenCatalogFiles
-            if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) { rows = better.rows }
+            if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) {
+                rows = better.rows
+            }
             divergedWAL.loss = LossSummary(rows, known)
             tables = CatalogFiles(known.catalog)
         } else if found.problems.isEmpty {
@@ -78,7 +83,8 @@ package struct DivergedWALPreserver: Sendable {
         guard let rows = await offPool({ HistoryFile.newest(in: wal)?.history.rows }), let first = rows.first,
             first.timeline == Timeline(1), rows.last?.switchpoint == first.switchpoint
         else { return }
-        var divergedWAL = DivergedWAL(member: server.name, discardedAt: time.wallTime, commonTimeline: first.timeline, forkLSN: first.switchpoint)
+        var divergedWAL = DivergedWAL(
+            member: server.name, discardedAt: time.wallTime, commonTimeline: first.timeline, forkLSN: first.switchpoint)
         (divergedWAL.endLSN, divergedWAL.loss, divergedWAL.isReadToEnd) = (first.switchpoint, LossSummary(), true)
         _ = await write(divergedWAL, nil)
     }
@@ -97,10 +103,13 @@ package struct DivergedWALPreserver: Sendable {
         for (directory, divergedWAL) in pending {
             let (timeout, time) = (readTimeout, time)
             let found = await offPool { () -> CommittedRows? in
-                guard let wal = try? WALDirectory(directory, timelines: divergedWAL.timelines), let begin = divergedWAL.preservedStartLSN else {
+                guard let wal = try? WALDirectory(directory, timelines: divergedWAL.timelines),
+                    let begin = divergedWAL.preservedStartLSN
+                else {
                     return nil
                 }
-                let reading = DivergedWALScanner(wal: wal, fork: divergedWAL.forkLSN, deadline: time.now + timeout, time: time)
+                let reading = DivergedWALScanner(
+                    wal: wal, fork: divergedWAL.forkLSN, deadline: time.now + timeout, time: time)
                 return try? reading.countRows(from: begin).rows
             }
             guard let found else { continue }
@@ -127,7 +136,9 @@ package struct DivergedWALPreserver: Sendable {
     }
 
     private func scan(_ fork: Fork, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
-        let (path, deadline, time, permission) = (server.files.walDirectory, time.now + readTimeout, time, JobToken.current)
+        let (path, deadline, time, permission) = (
+            server.files.walDirectory, time.now + readTimeout, time, JobToken.current
+        )
         return try await offPool { () throws(WALReadError) -> ScanResult in
             let wal = try WALDirectory(path, timelines: fork.localTimelines)
             let reading = DivergedWALScanner(
@@ -148,11 +159,15 @@ package struct DivergedWALPreserver: Sendable {
 
     /// Stores the record of the diverged WAL and copies its segments. `found` is the result of scanning the WAL, or nil
     /// if there is no WAL worth preserving.
-    private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async -> DivergedWAL {
+    private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async
+        -> DivergedWAL
+    {
         let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
         let permission = JobToken.current
         return await offPool { () -> DivergedWAL in
-            if let known = kept.all().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail, known.isAtLeastAsComplete(as: divergedWAL) {
+            if let known = kept.all().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail,
+                known.isAtLeastAsComplete(as: divergedWAL)
+            {
                 return known
             }
             var divergedWAL = divergedWAL
@@ -169,7 +184,8 @@ package struct DivergedWALPreserver: Sendable {
                 }
                 if !files.isEmpty { divergedWAL.preservedStartLSN = found?.begin }
                 do throws(FileError) {
-                    return try kept.write(divergedWAL, tables, in: place, files, from: found?.wal.path ?? "", permission)
+                    return try kept.write(
+                        divergedWAL, tables, in: place, files, from: found?.wal.path ?? "", permission)
                 } catch {
                     divergedWAL.problems.append("its WAL was not kept: \(error)")
                     divergedWAL.preservedStartLSN = nil

@@ -92,7 +92,9 @@ struct RelationNameResolver {
             return entry.isTable ? qualifiedTable(entry, file.database) : nil
         }
         let database = names.databases[file.database] ?? "database \(file.database)"
-        guard let entry = entry(of: file) else { return QualifiedTable(database: database, table: "file \(file.fileNumber)") }
+        guard let entry = entry(of: file) else {
+            return QualifiedTable(database: database, table: "file \(file.fileNumber)")
+        }
         guard entry.kind == "r" || entry.kind == "m" else { return nil }
         let table = CommittedRows.Table(database: entry.database, oid: entry.oid)
         if let known = names.tables[table] { return qualifiedTable(known, file.database) }

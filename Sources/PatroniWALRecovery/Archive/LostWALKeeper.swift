@@ -89,13 +89,19 @@ package final class LostWALKeeper {
 
     private func logSummary(of divergedWAL: DivergedWAL) {
         guard let loss = divergedWAL.loss, !loss.isEmpty else {
-            if divergedWAL.loss == nil { log.warning("\(divergedWAL.summary)") } else { log.info("\(divergedWAL.summary)") }
+            if divergedWAL.loss == nil {
+                log.warning("\(divergedWAL.summary)")
+            } else {
+                log.info("\(divergedWAL.summary)")
+            }
             return
         }
         let tables = loss.tables.prefix(10).map { "\($0)" }
         let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
         log.warning("\(divergedWAL.summary). \((tables + more).joined(separator: "; "))")
-        if let directory = divergedWAL.directory { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
+        if let directory = divergedWAL.directory {
+            log.info("their WAL is kept in \(directory); `patronictl lost` tells more")
+        }
         for problem in divergedWAL.problems { log.warning("lost transactions: \(problem)") }
     }
 

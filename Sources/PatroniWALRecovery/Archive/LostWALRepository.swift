@@ -41,7 +41,8 @@ struct LostWALRepository: Sendable {
                 Self.readRecord(in: directory) == nil
             else { return nil }
             var divergedWAL = DivergedWAL(
-                member: member, discardedAt: WallTime(microseconds: 0), commonTimeline: Timeline(timeline), forkLSN: LSN(fork))
+                member: member, discardedAt: WallTime(microseconds: 0), commonTimeline: Timeline(timeline),
+                forkLSN: LSN(fork))
             divergedWAL.problems = ["could not read \"\(directory)/\(Self.recordFile)\""]
             return divergedWAL
         }
@@ -158,6 +159,8 @@ struct LostWALRepository: Sendable {
     }
 
     private static func size(of directory: FilePath) -> Int {
-        ((try? FileReading.names(in: directory)) ?? []).reduce(0) { $0 + FileReading.allocatedSize(of: directory.appending($1)) }
+        ((try? FileReading.names(in: directory)) ?? []).reduce(0) {
+            $0 + FileReading.allocatedSize(of: directory.appending($1))
+        }
     }
 }

@@ -83,16 +83,22 @@ struct TableNames: Sendable, Hashable {
         try await connection.execute(CatalogQuery.sessionSetup, by: deadline)
         for row in try await connection.query(
             Self.byFileQuery,
-            [CatalogQuery.arrayLiteral(lookup.files.map(\.tablespace)), CatalogQuery.arrayLiteral(lookup.files.map(\.fileNumber))],
+            [
+                CatalogQuery.arrayLiteral(lookup.files.map(\.tablespace)),
+                CatalogQuery.arrayLiteral(lookup.files.map(\.fileNumber)),
+            ],
             by: deadline)
         {
             let file = RelationFile(tablespace: row.oid("space"), database: database, fileNumber: row.oid("file"))
             files[file] = Entry(row)
         }
-        for row in try await connection.query(Self.byOIDQuery, [CatalogQuery.arrayLiteral(lookup.tables)], by: deadline) {
+        for row in try await connection.query(Self.byOIDQuery, [CatalogQuery.arrayLiteral(lookup.tables)], by: deadline)
+        {
             tables[.init(database: database, oid: row.oid("number"))] = Entry(row)
         }
-        for row in try await connection.query(Self.schemasQuery, [CatalogQuery.arrayLiteral(lookup.schemas)], by: deadline) {
+        for row in try await connection.query(
+            Self.schemasQuery, [CatalogQuery.arrayLiteral(lookup.schemas)], by: deadline)
+        {
             schemas[.init(database: database, oid: row.oid("number"))] = row["name"]
         }
         let name = databases[database] ?? ""

@@ -26,7 +26,9 @@ private final class PromisingPeers: PeerClient {
 
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
-    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] { [] }
+    func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
+        []
+    }
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
     func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool { false }
@@ -81,7 +83,9 @@ private final class PromisingPeers: PeerClient {
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
         node.store.line = .silent
         loop.leadership.heartbeats.startIfNeeded()
-        try await rig.eventually("a heartbeat has carried /sync") { loop.state.takeoverLists.allowances.isEarlyTakeoverPossible }
+        try await rig.eventually("a heartbeat has carried /sync") {
+            loop.state.takeoverLists.allowances.isEarlyTakeoverPossible
+        }
 
         peers.disconnect()
         try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isInEffect }

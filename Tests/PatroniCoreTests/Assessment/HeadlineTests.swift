@@ -20,7 +20,9 @@ import Testing
     }
 
     @Test func `writes are said to work only after one got through`() {
-        let scenes = Scene.all.flatMap(\.scenes).filter { Assessment($0.facts).headline.message.contains("Writes work") }
+        let scenes = Scene.all.flatMap(\.scenes).filter {
+            Assessment($0.facts).headline.message.contains("Writes work")
+        }
         #expect(!scenes.isEmpty)
         for scene in scenes {
             #expect(scene.facts.responses.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")

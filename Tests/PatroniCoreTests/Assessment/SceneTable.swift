@@ -79,7 +79,9 @@ extension Scene {
         Scene("the server's files in /dev/shm were removed") { now in
             now.writes(.refused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
         },
-        Scene("the agent's database does not exist") { now in now.writes(.loginRefused("database \"ops\" does not exist")) },
+        Scene("the agent's database does not exist") { now in
+            now.writes(.loginRefused("database \"ops\" does not exist"))
+        },
         Scene("PostgreSQL refuses the agent's own login") { now in
             now.writes(.loginRefused("password authentication failed for user \"postgres\""))
         },

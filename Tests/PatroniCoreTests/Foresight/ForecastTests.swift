@@ -89,7 +89,8 @@ import Testing
     }
 
     @Test func `without sealed failover a synchronous standby waits for the lease`() throws {
-        let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(.failure("alpha"))
+        let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(
+            .failure("alpha"))
         #expect(forecast.nextLeaders == ["beta"])
         #expect(try #require(pause(forecast)).lowerBound >= .seconds(20))
         #expect(forecast.loss == .nothing)
@@ -126,7 +127,8 @@ import Testing
     @Test func `commits wait for a synchronous standby until it is given up`() {
         #expect(LiveCluster.synchronous().forecast(.failure("beta")).maximumDowntime == .seconds(16))
         #expect(LiveCluster.synchronous().forecast(.failure("gamma")).writes == .uninterrupted)
-        #expect(LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.failure("beta")).writes == .uninterrupted)
+        #expect(
+            LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.failure("beta")).writes == .uninterrupted)
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
         #expect(strict.forecast(.failure("beta")).maximumDowntime == .seconds(16), "gamma takes its place")
         let last = strict.tagged("gamma", "nosync").forecast(.failure("beta"))

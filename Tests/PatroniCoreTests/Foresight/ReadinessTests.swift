@@ -8,7 +8,8 @@ import Testing
 
 @Suite("Ready") struct ReadinessTests {
     private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> Readiness.Verdict {
-        Readiness(live, FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })).verdict
+        Readiness(live, FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) }))
+            .verdict
     }
 
     @Test func `a healthy cluster is ready by its own settings`() {
@@ -38,7 +39,8 @@ import Testing
             "slot_problems": ["feed": "needs WAL"],
         ]
         let problems = try #require(MemberReport(statusPage: page)).slotProblems
-        let readiness = Readiness(LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
+        let readiness = Readiness(
+            LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
         #expect(readiness.verdict == .notReady)
         #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
         #expect(readiness.json["slots"]?.array?.count == 1)

@@ -189,7 +189,8 @@ import Testing
 
     @Test func `every obstacle has words of its own`() {
         let all: [PromotionObstacle] = [
-            .unreachable, .taggedNoFailover, .watchdogUnusable, .notRunning, .starting, .withoutData, .tooFarBehind(ByteCount(1)),
+            .unreachable, .taggedNoFailover, .watchdogUnusable, .notRunning, .starting, .withoutData,
+            .tooFarBehind(ByteCount(1)),
             .behind("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
             .conflictingTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
             .lowerPriority(than: "x", theirs: 2, ours: 1), .paused, .notChosen("x"),

@@ -31,7 +31,8 @@ import Testing
             created.cluster {
                 $0.initialize = .done(.ours)
                 $0.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(3))
-            }, memory: finished, fires: "finishing-bootstrap/lead", doing: [.acquireLeaderLock, .assumeInitialRole(.primary)],
+            }, memory: finished, fires: "finishing-bootstrap/lead",
+            doing: [.acquireLeaderLock, .assumeInitialRole(.primary)],
             then: .settles(.initializedCluster)),
         Row(
             "whether the key is ours is not known yet", created, memory: finished,

@@ -99,7 +99,8 @@ import Testing
 
     @Test func `where all data are gone an operator learns how a new cluster begins`() {
         func told(_ change: (inout Cluster) -> Void) -> Bool {
-            ClusterLocation.lostDataMessage(Self.cluster(change), name: "demo", me: "alpha")?.contains("patronictl remove demo")
+            ClusterLocation.lostDataMessage(Self.cluster(change), name: "demo", me: "alpha")?.contains(
+                "patronictl remove demo")
                 ?? false
         }
         #expect(

@@ -30,7 +30,8 @@ import Testing
             fires: "empty-data-directory/create-without-watchdog", then: .settles(.withoutWatchdog("gone"))),
         Row(
             "somebody else was faster", .empty.brandNew, world: { $0.claim = .conflict },
-            fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey], then: .settles(.lostInitializeRace)
+            fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey],
+            then: .settles(.lostInitializeRace)
         ),
         Row(
             "the store did not say whether the key is ours: create nothing", .empty.brandNew,

@@ -77,7 +77,8 @@ import Testing
         Row(
             "a lost answer has given us the key, but alpha goes on by our leave",
             .standby.failsafeOn.ledBy("beta")
-                .promised(to: "alpha"), fires: "holding-the-lock/promised", then: .settles(.boundByFailsafePromise("alpha"))),
+                .promised(to: "alpha"), fires: "holding-the-lock/promised",
+            then: .settles(.boundByFailsafePromise("alpha"))),
         Row(
             "not in the map: nobody asked us", beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] },
             fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
@@ -107,7 +108,8 @@ import Testing
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
             }.asked(.failover(to: "gamma")), world: { $0.peers = [.standby("gamma", at: 100)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)
+        ),
         Row(
             "an empty map is none", beta.cluster { $0.failsafe = [:] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),

@@ -271,7 +271,8 @@ import Testing
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "it has another timeline of the leader's number: the operator must decide", broken.settings(rewinds),
-            memory: found(.needsReinit("forked")), fires: "following/needs-copy", then: .settles(.needsReinit("forked"))),
+            memory: found(.needsReinit("forked")), fires: "following/needs-copy", then: .settles(.needsReinit("forked"))
+        ),
         Row(
             "paused: nothing is compared, rewound or thrown away", broken.paused.settings(mayRemove),
             memory: found(.diverged), fires: "following/no-action", then: .settles(.following(leader: "alpha"))),

@@ -82,7 +82,8 @@ import Testing
         Row(
             "one of that number that another has begun is not ours",
             .primary.server(.primary(timeline: 2)).history(2, by: "beta"),
-            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-repairs/history", doing: [.recordHistory],
+            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-repairs/history",
+            doing: [.recordHistory],
             then: .settles(.leading)),
         Row(
             "timeline 1 needs no history", .primary, fires: "holding-the-lock/no-action", then: .settles(.leading)),

@@ -48,7 +48,8 @@ import Testing
                 $0.recordInheritedLeadership()
             }, fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
-            "a primary goes on", .primary, memory: { $0.recordInheritedLeadership() }, fires: "holding-the-lock/no-action",
+            "a primary goes on", .primary, memory: { $0.recordInheritedLeadership() },
+            fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
             "in maintenance mode the operator's failover goes on", found.paused.asked(.failover(to: "alpha")),

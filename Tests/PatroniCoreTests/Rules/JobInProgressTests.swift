@@ -28,7 +28,9 @@ import Testing
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.follow(.member("alpha"), restart: true)))),
         Row(
             "the first start of a new replica is part of its making", .stoppedStandby.busy(.start(.standby(.nobody))),
-            memory: { $0.recordJobEnd(.clone(from: .leader("alpha")), .succeeded, at: .start, settings: ClusterSettings()) },
+            memory: {
+                $0.recordJobEnd(.clone(from: .leader("alpha")), .succeeded, at: .start, settings: ClusterSettings())
+            },
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.clone(from: .leader("alpha"))))),
         Row(
             "later starts follow a failure", .stoppedStandby.busy(.start(.standby(.nobody))),

@@ -232,13 +232,15 @@ import Testing
         Row(
             "our promotion was called off: let others have their turn", beta,
             memory: {
-                $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
+                $0.recordJobEnd(
+                    .promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
             },
             fires: "leader-race/backing-off", then: .settles(.backingOff)),
         Row(
             "nobody else took it: try again after a ttl", beta,
             memory: {
-                $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start - .seconds(30), settings: ClusterSettings())
+                $0.recordJobEnd(
+                    .promote, .failed("pre_promote"), at: .start - .seconds(30), settings: ClusterSettings())
             },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
 

@@ -103,7 +103,8 @@ import Testing
     @Test func `a job that was called off may have done what it was for`() {
         var turn = DecisionCycle(.primary.busy(.promote), RuleState())
         turn.record(.ended(.cancelJob, .succeeded))
-        #expect(turn.ruleState.role == .primary && turn.ruleState.raceBackoffUntil == nil && turn.observation.job == nil)
+        #expect(
+            turn.ruleState.role == .primary && turn.ruleState.raceBackoffUntil == nil && turn.observation.job == nil)
         turn = DecisionCycle(.primary.busy(.promote), RuleState())
         turn.record(.ended(.cancelJob, .failed("PostgreSQL ended")))
         #expect(turn.ruleState.raceBackoffUntil != nil)

@@ -10,7 +10,8 @@ import Testing
 
 @Suite("Recovery") struct RecoveryTests {
     static let failedStart: @Sendable (inout RuleState) -> Void = {
-        $0.recordJobEnd(.start(.primary), .failed("could not bind"), at: .start - .seconds(2), settings: ClusterSettings())
+        $0.recordJobEnd(
+            .start(.primary), .failed("could not bind"), at: .start - .seconds(2), settings: ClusterSettings())
     }
 
     static let rows: [Row] = [
@@ -79,7 +80,8 @@ import Testing
             "paused: but only once", .stoppedStandby.paused,
             memory: {
                 $0.recordJobEnd(.reinitializeFromLeader("alpha"), .succeeded, at: .start, settings: ClusterSettings())
-                $0.recordJobEnd(.start(.standby(.member("alpha"))), .failed("x"), at: .start, settings: ClusterSettings())
+                $0.recordJobEnd(
+                    .start(.standby(.member("alpha"))), .failed("x"), at: .start, settings: ClusterSettings())
             }, fires: "recovery/paused", then: .settles(.notRunningWhilePaused)),
         Row(
             "nobody leads: come up readable, and receive what the last leader can still send", .stoppedStandby.unlocked,
@@ -156,7 +158,8 @@ import Testing
         Row(
             "but only when its first checkpoint is written",
             former.settings(rewinds).cluster { cluster in cluster.change("beta") { $0.awaitsCheckpoint = true } },
-            memory: found(.diverged), fires: "recovery/rewind-checkpoint", then: .settles(.waitingForCheckpointBeforeRewind("beta"))
+            memory: found(.diverged), fires: "recovery/rewind-checkpoint",
+            then: .settles(.waitingForCheckpointBeforeRewind("beta"))
         ),
         Row(
             "the last rewind was called off: again, but not at once", former.settings(rewinds),

@@ -50,7 +50,9 @@ extension Observation {
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
                 cluster.change(name) { $0.sealing = SealingStatus() }
             }
-            for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0.sealing?.unreachableLeader = "alpha" } }
+            for name in ["beta", "gamma"] as [MemberName] {
+                cluster.change(name) { $0.sealing?.unreachableLeader = "alpha" }
+            }
         }.sealing { $0.isReachableByAnyMember = false }
     }
 }

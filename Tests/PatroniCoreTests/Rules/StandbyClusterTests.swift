@@ -11,7 +11,9 @@ extension Observation {
     /// The cluster is a standby of the one at `elsewhere`.
     var ofStandbyCluster: Observation { settings { $0.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) } }
     /// It only has the other cluster's archive.
-    var ofArchiveCluster: Observation { settings { $0.standbyCluster = StandbyClusterSource(["restore_command": "cp"]) } }
+    var ofArchiveCluster: Observation {
+        settings { $0.standbyCluster = StandbyClusterSource(["restore_command": "cp"]) }
+    }
     /// alpha, the standby leader, streaming from elsewhere.
     static var standbyLeader: Observation {
         primary.server(.standby()).control { $0.state = .inArchiveRecovery }.ofStandbyCluster
@@ -60,7 +62,8 @@ extension RuleState {
             then: .settles(.standbyLeadingNotStreaming(.refused("no slot")))),
         Row(
             "a standby that has the key becomes standby leader, and is not promoted", .standbyLeader,
-            fires: "standby-leader/become", doing: [.announceRole(.standbyLeader)], then: .settles(.standbyLeaderByHolding)),
+            fires: "standby-leader/become", doing: [.announceRole(.standbyLeader)],
+            then: .settles(.standbyLeaderByHolding)),
         Row(
             "it follows the remote from then on", .standbyLeader, memory: leads, world: { $0.upstream = .needsReload },
             fires: "standby-leader/change-upstream", then: .begins(.follow(.remote, restart: false))),
@@ -160,7 +163,8 @@ extension RuleState {
             then: .settles(.followingOldStandbyLeader)),
         Row(
             "another member took over: we are a replica again", .standby.ofStandbyCluster, memory: leads,
-            fires: "following/step-down", doing: [.announceRole(.replica)], then: .settles(.followingStandbyLeader("alpha"))
+            fires: "following/step-down", doing: [.announceRole(.replica)],
+            then: .settles(.followingStandbyLeader("alpha"))
         ),
 
         // The race
@@ -229,7 +233,9 @@ extension RuleState {
         Row(
             "the copy runs: publish it, as a standby leader", new, memory: created,
             fires: "finishing-bootstrap/announce",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.standbyLeader)],
+            doing: [
+                .writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.standbyLeader),
+            ],
             then: .settles(.initializedCluster)),
         Row(
             "the others wait for it", .empty.brandNew.cluster { $0.initialize = .inProgress }.ofStandbyCluster,

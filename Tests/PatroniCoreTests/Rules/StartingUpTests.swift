@@ -48,7 +48,8 @@ import Testing
             then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
             "one that asks the right member is left alone", standby,
-            memory: { $0.recordJobStart(.start(.standby(.member("alpha"))), at: .start) }, fires: "starting-up/follower",
+            memory: { $0.recordJobStart(.start(.standby(.member("alpha"))), at: .start) },
+            fires: "starting-up/follower",
             then: .settles(.starting)),
         Row(
             "paused: a start is only watched", leader.paused.ledBy("beta"), memory: since(500),
@@ -73,7 +74,8 @@ import Testing
         let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .fetch(.statusOfPeers) }
         #expect(
             Array(decisions.prefix(3)) == [
-                .fetch(.statusOfPeers), .fetch(.liveness), .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
+                .fetch(.statusOfPeers), .fetch(.liveness),
+                .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
             ])
     }
 

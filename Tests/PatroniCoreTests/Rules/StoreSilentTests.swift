@@ -84,7 +84,8 @@ import Testing
             fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
         Row(
             "a standby that has ended since stays what it is", .stoppedStandby.storeSilent,
-            memory: { $0.update(with: .standby) }, fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
+            memory: { $0.update(with: .standby) }, fires: "store-silent/wait",
+            then: .settles(.dcsUnreachable(.noAnswer))),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }

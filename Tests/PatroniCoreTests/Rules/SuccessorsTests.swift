@@ -49,7 +49,9 @@ extension Observation {
     }
 
     /// alpha, the leader, which no member answers.
-    fileprivate static var unheard: Observation { primary.missingAlpha.with { $0.sealing.isReachableByAnyMember = false } }
+    fileprivate static var unheard: Observation {
+        primary.missingAlpha.with { $0.sealing.isReachableByAnyMember = false }
+    }
 }
 
 @Suite("An asynchronous leader is silent") struct SuccessorsTests {

@@ -48,7 +48,8 @@ import Testing
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "quorum commit: enough voters are not ahead",
-            beta(.quorum, quorum), fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+            beta(.quorum, quorum), fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)
+        ),
         Row(
             "quorum commit: who still receives may confirm something more, so it leaves the former leader first",
             beta(.quorum, quorum).server(.standby()), fires: "leader-race/leave-the-former-leader",

@@ -18,7 +18,8 @@ extension Observation {
             "the primary brings the database to the new version", .primary.upgrade { $0 }, fires: "upgrading/convert",
             then: .begins(.upgrade)),
         Row(
-            "whichever member leads by now", .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .convert) },
+            "whichever member leads by now",
+            .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .convert) },
             fires: "upgrading/convert", then: .begins(.upgrade)),
         Row(
             "not in maintenance mode", .primary.paused.upgrade { $0 }, fires: "holding-the-lock/no-action",

@@ -77,7 +77,9 @@ import Testing
     }
 
     @Test func `nobody is promoted who may not lead`() {
-        Self.always("promoted though nofailover") { $0.seen.jobs.contains(.promote) ? $0.now.tags.isEligibleForPromotion : nil }
+        Self.always("promoted though nofailover") {
+            $0.seen.jobs.contains(.promote) ? $0.now.tags.isEligibleForPromotion : nil
+        }
     }
 
     @Test func `nobody is promoted whose lease is over`() {

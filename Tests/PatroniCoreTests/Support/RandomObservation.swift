@@ -122,7 +122,8 @@ extension SeededRandom {
     mutating func observation() -> Observation {
         var now = Observation(
             now: .start, wallTime: .noon, me: pick(Self.names), tags: tags(), settings: settings(),
-            dcs: chance(85) ? .cluster(cluster()) : .unreachable(.noAnswer), lastClusterWithLeader: maybe(60, cluster()),
+            dcs: chance(85) ? .cluster(cluster()) : .unreachable(.noAnswer),
+            lastClusterWithLeader: maybe(60, cluster()),
             directory: directory(), server: server())
         if chance(25) {
             now.job = RunningJob(job: job(), since: moment(-400...0), isIrreversible: chance(40))

@@ -93,7 +93,8 @@ struct Transcript: Sendable {
 
     /// Drives a turn until it settles.
     static func of(
-        _ now: Observation, _ memory: RuleState = RuleState(), _ world: World = World(), tables: [RuleTable] = Rules.tables
+        _ now: Observation, _ memory: RuleState = RuleState(), _ world: World = World(),
+        tables: [RuleTable] = Rules.tables
     ) -> Transcript {
         var transcript = Transcript(turn: DecisionCycle(now, memory))
         while true {
@@ -154,7 +155,8 @@ extension RuleState {
     /// A member that has been running as a primary.
     mutating func wasPrimary() { recordRole(.primary) }
     mutating func wasDemoted(secondsAgo: Int = 0) {
-        recordJobEnd(.demote(.immediateWithoutLock), .succeeded, at: .start - .seconds(secondsAgo), settings: ClusterSettings())
+        recordJobEnd(
+            .demote(.immediateWithoutLock), .succeeded, at: .start - .seconds(secondsAgo), settings: ClusterSettings())
     }
     mutating func found(_ divergence: Divergence, secondsAgo: Int = 0) {
         recordJobEnd(

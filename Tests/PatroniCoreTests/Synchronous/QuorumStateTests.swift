@@ -151,7 +151,8 @@ extension QuorumState {
         active: Set<String>, wanted: Int = 1
     ) -> QuorumState {
         QuorumState(
-            voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names, desiredStandbys: active,
+            voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names,
+            desiredStandbys: active,
             desiredCount: wanted)
     }
 

@@ -38,8 +38,9 @@ import Testing
         return machine.step(view)
     }
 
-    private func publish(_ names: [MemberName], _ quorum: Int, _ cause: SynchronousReplication.SyncWriteReason = .quorum) -> Step
-    {
+    private func publish(
+        _ names: [MemberName], _ quorum: Int, _ cause: SynchronousReplication.SyncWriteReason = .quorum
+    ) -> Step {
         .publish(SyncState(leader: "alpha", quorum: quorum, standbys: names), because: cause)
     }
 

@@ -194,7 +194,11 @@ struct QuorumWorld {
             if random.chance(5) {
                 restartAgent()
             } else {
-                if names == .noStandby || commitsWait { machine.recordNamesApplied(names) } else { machine.recordNamesUnconfirmed() }
+                if names == .noStandby || commitsWait {
+                    machine.recordNamesApplied(names)
+                } else {
+                    machine.recordNamesUnconfirmed()
+                }
                 if random.chance(70) { inForce = file }
             }
         case .useConfigured, .steady, .wait: break

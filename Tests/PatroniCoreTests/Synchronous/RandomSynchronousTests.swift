@@ -149,7 +149,11 @@ private struct SynchronousModel {
             file = names
             if random.chance(70) { inForce = file }
             if random.chance(50) { commitsWait = names != .noStandby }
-            if names == .noStandby || commitsWait { machine.recordNamesApplied(names) } else { machine.recordNamesUnconfirmed() }
+            if names == .noStandby || commitsWait {
+                machine.recordNamesApplied(names)
+            } else {
+                machine.recordNamesUnconfirmed()
+            }
         case .useConfigured:
             file = .noStandby
             machine = SynchronousReplication()

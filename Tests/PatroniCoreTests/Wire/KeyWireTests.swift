@@ -34,7 +34,8 @@ import Testing
     // failover
 
     @Test func `requests are written as Patroni writes them`() {
-        let request = FailoverRequest(leader: "a", candidate: "b", scheduledAt: ScheduledTime(.noon, utcOffsetSeconds: -5400))
+        let request = FailoverRequest(
+            leader: "a", candidate: "b", scheduledAt: ScheduledTime(.noon, utcOffsetSeconds: -5400))
         #expect(request.json.text() == #"{"leader":"a","member":"b","scheduled_at":"2026-11-21T10:30:00-01:30"}"#)
         #expect(FailoverRequest(stored: request.json.text(), version: nil) == request)
         #expect(FailoverRequest(leader: nil, candidate: "b").json.text() == #"{"member":"b"}"#)
@@ -159,7 +160,9 @@ import Testing
 }
 
 @Suite("Status pages of others") struct PeerWireTests {
-    static func answer(_ text: String) -> PeerResponse? { (try? JSON.parse(text)).flatMap(PeerResponse.init(statusPage:)) }
+    static func answer(_ text: String) -> PeerResponse? {
+        (try? JSON.parse(text)).flatMap(PeerResponse.init(statusPage:))
+    }
 
     @Test func `a primary`() {
         let page = Self.answer(

@@ -79,7 +79,8 @@ import Testing
             ])
         let violation: Invariant? = await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) { [plan] in
-                continuation.resume(returning: History.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
+                continuation.resume(
+                    returning: History.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
             }
             precondition(code == 0, "no thread for a history")
         }

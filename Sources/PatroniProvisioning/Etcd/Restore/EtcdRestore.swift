@@ -26,7 +26,8 @@ struct EtcdRestore: Sendable {
         let host = snapshot.host
         let etcdStatus = try? await EtcdAdmin(host, node).clusterStatus()
         let known =
-            etcdStatus?.voters.map(\.address) ?? EtcdEndpointsFile(layout: host.layout).urls.compactMap(EtcdClusterStatus.host(of:))
+            etcdStatus?.voters.map(\.address)
+            ?? EtcdEndpointsFile(layout: host.layout).urls.compactMap(EtcdClusterStatus.host(of:))
         guard known.contains(node.address) else {
             throw NodeError("cannot restore a snapshot on \"\(node.name)\": it is not a voting member of etcd")
         }
@@ -54,7 +55,8 @@ struct EtcdRestore: Sendable {
         let required = snapshot.size + 2 * EtcdHealth.spaceReserve
         for directory in [scratch, layout.etcdData] {
             guard let space = try? FileSystemSpace.at(directory), space.available < required else { continue }
-            throw NodeError("the restore requires \(ByteCount(required).humanReadable) of free space in \"\(directory)\"")
+            throw NodeError(
+                "the restore requires \(ByteCount(required).humanReadable) of free space in \"\(directory)\"")
         }
         let contents = try await snapshot.rehearse(scope: node.scope, in: scratch)
         let check = try await RestoreCheck(host, node, addresses: voters)
@@ -67,7 +69,9 @@ struct EtcdRestore: Sendable {
     /// be repeated after an interruption.
     func replaceData() async throws(NodeError) -> FilePath? {
         // Both renames stay inside the data directory, which might be a mount point.
-        if !FileReading.exists(layout.etcdData) { try OwnedFile.createDirectory(layout.etcdData, of: layout.etcdUser, mode: 0o700) }
+        if !FileReading.exists(layout.etcdData) {
+            try OwnedFile.createDirectory(layout.etcdData, of: layout.etcdUser, mode: 0o700)
+        }
         let staging = layout.etcdData.appending("restore.new")
         try OwnedFile.remove(staging)
         defer { try? OwnedFile.remove(staging) }

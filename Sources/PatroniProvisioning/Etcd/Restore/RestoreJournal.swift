@@ -14,7 +14,9 @@ struct RestoreJournal: Sendable, Equatable {
     /// directory might be empty and it could bootstrap a second cluster.
     var isReplacingData = false
 
-    private static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("restores.json") }
+    private static func file(_ layout: NodeLayout) -> FilePath {
+        layout.etcdConfigurationDirectory.appending("restores.json")
+    }
 
     static func read(_ layout: NodeLayout) throws(NodeError) -> RestoreJournal {
         guard FileReading.exists(file(layout)) else { return RestoreJournal() }

@@ -61,7 +61,8 @@ struct SnapshotFile: Sendable {
         var ports: Set<UInt16> = []
         for _ in 0..<10 where ports.count < 2 { if let port = SystemInfo.freePort() { ports.insert(port) } }
         let urls = ports.map { "https://127.0.0.1:\($0)" }
-        guard urls.count == 2, let timeout = SystemInfo.findExecutable("timeout"), let etcd = SystemInfo.findExecutable("etcd")
+        guard urls.count == 2, let timeout = SystemInfo.findExecutable("timeout"),
+            let etcd = SystemInfo.findExecutable("etcd")
         else {
             throw NodeError("could not start etcd on the snapshot: a program or a free port is missing")
         }

@@ -59,7 +59,8 @@ struct JoinBundle: Sendable, Equatable {
     func validate() throws(NodeError) {
         try NodeRecord.check(scope, as: "the cluster's name")
         let expected =
-            [SetupPlan.caCertificateName, SetupPlan.caKeyName] + MemberSettings.dcsCertificateFiles(in: settings).map(\.name)
+            [SetupPlan.caCertificateName, SetupPlan.caKeyName]
+            + MemberSettings.dcsCertificateFiles(in: settings).map(\.name)
         if let name = files.keys.first(where: { !expected.contains($0) }) {
             throw NodeError("the join service sent an unexpected file: \(JSON.string(name).text())")
         }
@@ -69,7 +70,8 @@ struct JoinBundle: Sendable, Equatable {
     var json: JSON {
         [
             "form": 1, "scope": .string(scope), "seen": .string(clientAddress), "settings": .object(settings),
-            "files": JSON(stringDictionary: files), "postgres_version": postgresVersion.map { .int(Int64($0)) } ?? .null,
+            "files": JSON(stringDictionary: files),
+            "postgres_version": postgresVersion.map { .int(Int64($0)) } ?? .null,
             "names": JSON(strings: memberNames), "etcd": .array(etcdMembers.map(\.json)),
         ]
     }

@@ -41,7 +41,10 @@ final class DrillWriter: Sendable {
         var (connection, number) = (SQLConnection?.none, Int64(0))
         while !state.withLock({ $0.isStopped }) {
             do throws(SQLError) {
-                let open = if let connection { connection } else { try await SQLConnection.openClientSession(connectionString) }
+                let open =
+                    if let connection { connection } else {
+                        try await SQLConnection.openClientSession(connectionString)
+                    }
                 connection = open
                 number += 1
                 _ = try await open.executeClientScript("INSERT INTO \(table) VALUES (\(number))")

@@ -66,7 +66,8 @@ struct NodeCertificates: Sendable {
     /// clock.
     static func verification(name: String, address: String, _ layout: NodeLayout) -> [String] {
         [
-            "-CAfile", layout.caCertificate.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
+            "-CAfile", layout.caCertificate.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose",
+            "sslclient",
             "-verify_hostname", name, "-verify_ip", address,
         ]
     }

@@ -21,7 +21,9 @@ struct TokenFile: Sendable {
     }
 
     func add(lifetime: Duration) async throws(NodeError) -> Entry {
-        let hash = try await CertificateAuthority.firstCertificate(in: try OwnedFile.read(host.layout.caCertificate), host.tools).hash
+        let hash = try await CertificateAuthority.firstCertificate(
+            in: try OwnedFile.read(host.layout.caCertificate), host.tools
+        ).hash
         let token = JoinToken(
             caHash: hash, name: JoinToken.verifiedServicePrefix + (try await host.tools.randomSecret(bytes: 5)),
             secret: try await host.tools.randomSecret())

@@ -42,7 +42,8 @@ struct ConfigurationDraft {
             ],
             "postgresql": [
                 "listen": .string("\(listen):5432"), "connect_address": .string("\(own):5432"),
-                "data_dir": .string(Self.placeholder), "bin_dir": .string(binaries.string), "authentication": .object(users),
+                "data_dir": .string(Self.placeholder), "bin_dir": .string(binaries.string),
+                "authentication": .object(users),
                 "pg_hba": [
                     "local all all peer", .string("host all all all \(method)"),
                     .string("host replication replicator all \(method)"),
@@ -84,7 +85,9 @@ struct ConfigurationDraft {
         var directory = FilePath(root: path.root)
         for part in path.components.dropLast() {
             directory.append(part)
-            if !FileReading.exists(directory), mkdir(directory.string, 0o755) != 0 { throw FileError("make", directory, .last) }
+            if !FileReading.exists(directory), mkdir(directory.string, 0o755) != 0 {
+                throw FileError("make", directory, .last)
+            }
         }
         try AtomicFile.write(path, text, mode: 0o600)
     }

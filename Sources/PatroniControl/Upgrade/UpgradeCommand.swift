@@ -66,7 +66,9 @@ struct UpgradeCommand: ControlCommand {
         } else if let last, last.isInProgress, !check {
             throw .failed("the upgrade to PostgreSQL \(last.targetVersion) is under way: --continue watches it")
         }
-        guard let version = version ?? last?.targetVersion else { throw .failed("name the new major version, such as 17") }
+        guard let version = version ?? last?.targetVersion else {
+            throw .failed("name the new major version, such as 17")
+        }
         let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
         session.terminal.echo(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
@@ -90,7 +92,8 @@ struct UpgradeCommand: ControlCommand {
         guard let plan, plan.isInProgress else { throw .failed("no upgrade is under way") }
         if plan.isCommitted {
             throw .failed(
-                "PostgreSQL \(plan.targetVersion) has taken over, and may have taken writes: there is no way back any more")
+                "PostgreSQL \(plan.targetVersion) has taken over, and may have taken writes: there is no way back any more"
+            )
         }
         try await monitor.write(plan.advanced(to: .cancelled), over: plan)
         session.terminal.echo("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")

@@ -51,7 +51,8 @@ struct ReplicationManager {
             log.warning("the recovery settings could not be read: \(error)")
             return .upToDate
         }
-        let change = RecoveryConfiguration.requiredChange(to: desired, from: running, server, isFirstCheck: writer.isAdopted)
+        let change = RecoveryConfiguration.requiredChange(
+            to: desired, from: running, server, isFirstCheck: writer.isAdopted)
         for reason in change.reasons { log.info("recovery settings: \(reason)") }
         switch change {
         case .none:

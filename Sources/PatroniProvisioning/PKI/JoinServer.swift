@@ -39,7 +39,9 @@ final class JoinServer: RequestHandler {
         let endpoint = Endpoint(host: address, port: host.layout.ports.joinService)
         var options = ServerOptions(
             listen: endpoint, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
-        (options.limits.maximumBodySize, options.limits.maximumHeadSize, options.limits.maximumConnections) = (2048, 2048, 64)
+        (options.limits.maximumBodySize, options.limits.maximumHeadSize, options.limits.maximumConnections) = (
+            2048, 2048, 64
+        )
         let server = HTTPServer(handler: self, log: log, time: host.time)
         do throws(ServerFailure) { try await server.apply(options) } catch {
             throw NodeError("could not listen for join requests on \(endpoint): \(error)")
@@ -118,5 +120,7 @@ final class JoinServer: RequestHandler {
         }
     }
 
-    private func tokens() async -> [JoinToken] { await offPool { [host] in TokenFile(host: host).validTokens.map(\.token) } }
+    private func tokens() async -> [JoinToken] {
+        await offPool { [host] in TokenFile(host: host).validTokens.map(\.token) }
+    }
 }

@@ -26,7 +26,8 @@ extension ConfigurationDraft {
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {
         let facts = server.instanceDetails
-        guard let data = facts["data"].map({ FilePath($0) }), let binaries = BinDirectoryLocator.directory(ofServerIn: data)
+        guard let data = facts["data"].map({ FilePath($0) }),
+            let binaries = BinDirectoryLocator.directory(ofServerIn: data)
         else {
             throw DraftFailure(
                 "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
@@ -69,7 +70,11 @@ extension ConfigurationDraft {
         for (name, value) in server.settings where !Self.excludedParameters.contains(name) {
             // A value that the agent would reject is left at its default.
             guard ControlledParameter.read([name: .string(value)]).warnings.isEmpty else { continue }
-            if Self.localParameters.contains(name) { local[name] = .string(value) } else { cluster[name] = .string(value) }
+            if Self.localParameters.contains(name) {
+                local[name] = .string(value)
+            } else {
+                cluster[name] = .string(value)
+            }
         }
         tree.apply(patch: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": .null]]], "postgresql": ["parameters": .null],
@@ -115,7 +120,8 @@ extension ConfigurationDraft {
         _ login: ConnectionString, _ variables: [String: String], _ server: ServerFacts
     ) -> JSONObject {
         var user: JSONObject = [
-            "username": .string(server.instanceDetails["login"] ?? "postgres"), "password": .string(login["password"] ?? placeholder),
+            "username": .string(server.instanceDetails["login"] ?? "postgres"),
+            "password": .string(login["password"] ?? placeholder),
         ]
         for option in Schema.connectionOptions where server.version >= minimumVersions[option] ?? 0 {
             // For example, the variable for `channel_binding` is PGCHANNELBINDING.

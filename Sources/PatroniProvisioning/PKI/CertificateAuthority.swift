@@ -66,7 +66,9 @@ struct CertificateAuthority: Sendable {
 
     /// Returns the first certificate in `text` and its SHA-256 hash. Further certificates are discarded, so that they
     /// are never trusted.
-    static func firstCertificate(in text: String, _ tools: ToolRunner) async throws(NodeError) -> (pem: String, hash: String) {
+    static func firstCertificate(in text: String, _ tools: ToolRunner) async throws(NodeError) -> (
+        pem: String, hash: String
+    ) {
         let output = try await tools.run(["openssl", "x509", "-fingerprint", "-sha256"], input: text)
         let parts = output.split(separator: "\n", maxSplits: 1)
         guard parts.count == 2, let hash = parts[0].split(separator: "=").last else {

@@ -71,7 +71,8 @@ struct WhatIfResult: Sendable {
         forecast = live.forecast(event)
         unreachableMembers = live.unreachableMembers
         let other = unreachableMembers.isEmpty ? forecast : live.assumingAllReachable.forecast(event)
-        let isSame = other.nextLeaders == forecast.nextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
+        let isSame =
+            other.nextLeaders == forecast.nextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
         ifAllReachable = isSame ? nil : other
     }
 
@@ -79,9 +80,12 @@ struct WhatIfResult: Sendable {
 
     var lines: [String] {
         guard let ifAllReachable else {
-            return forecast.lines + (unreachableMembers.isEmpty ? [] : ["\(unreachableNames) can't be asked, which makes no difference here."])
+            return forecast.lines
+                + (unreachableMembers.isEmpty
+                    ? [] : ["\(unreachableNames) can't be asked, which makes no difference here."])
         }
-        return ["\(unreachableNames) can't be asked, and it depends on that.", "If dead:"] + forecast.lines.map { "  \($0)" }
+        return ["\(unreachableNames) can't be asked, and it depends on that.", "If dead:"]
+            + forecast.lines.map { "  \($0)" }
             + ["If alive:"] + ifAllReachable.lines.map { "  \($0)" }
     }
 

@@ -23,7 +23,8 @@ struct ModelDCSFaults {
     var bufferedRequests: [() -> Void] = []
 
     var isAnyActive: Bool {
-        isDown || hung != nil || delay > .zero || !lostRequests.isEmpty || !lostResponses.isEmpty || !delayedWrites.isEmpty
+        isDown || hung != nil || delay > .zero || !lostRequests.isEmpty || !lostResponses.isEmpty
+            || !delayedWrites.isEmpty
     }
 
     var isDown: Bool { outages > 0 }

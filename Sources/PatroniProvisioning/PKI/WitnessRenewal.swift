@@ -24,7 +24,8 @@ struct WitnessRenewal {
     /// signed a certificate for it.
     mutating func advance(_ keys: MaintenanceKeys) async throws(NodeError) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
-        let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.minimumInterval } ?? true
+        let isDue =
+            try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.minimumInterval } ?? true
         guard isDue || CertificateAuthority(host: host).hasKey else { return false }
         guard let pending else {
             let request = try await SigningRequest(host.tools)
@@ -70,7 +71,9 @@ struct WitnessSigner {
     init(_ host: Host) { self.host = host }
 
     /// Signs the requests of current etcd members, and returns their names. A removed node gets no new certificate.
-    mutating func signRequests(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus) async throws(NodeError) -> [String] {
+    mutating func signRequests(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus) async throws(NodeError)
+        -> [String]
+    {
         let requests = try await keys.read(.request)
         var signed: [String] = []
         for member in etcdStatus.members {

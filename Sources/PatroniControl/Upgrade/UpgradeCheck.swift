@@ -16,8 +16,7 @@ struct UpgradeCheck {
     private(set) var memberReports: [(name: MemberName, report: UpgradeReport)] = []
 
     /// Asks all members concurrently to rehearse the upgrade, and collects their reports.
-    init(_ view: ClusterView, _ request: UpgradeRequest, reinitializesManually: Bool, _ session: ControlSession) async
-    {
+    init(_ view: ClusterView, _ request: UpgradeRequest, reinitializesManually: Bool, _ session: ControlSession) async {
         let members = view.cluster.outdatedAgentsObstacle == nil ? view.cluster.members : []
         let answers = await members.queryAll { await Self.requestReport($0, request, session) }
         self.init(
@@ -41,8 +40,12 @@ struct UpgradeCheck {
     private mutating func checkCluster(_ view: ClusterView) {
         if let obstacle = view.cluster.outdatedAgentsObstacle { clusterReport.addFinding(.obstacle, obstacle) }
         if leader == nil { clusterReport.addFinding(.obstacle, "no member leads: patronictl why tells more") }
-        if view.settings.isPaused { clusterReport.addFinding(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
-        if view.isCitus { clusterReport.addFinding(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
+        if view.settings.isPaused {
+            clusterReport.addFinding(.obstacle, "the cluster is in maintenance mode: patronictl resume")
+        }
+        if view.isCitus {
+            clusterReport.addFinding(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once")
+        }
         if let remote = view.settings.standbyCluster {
             let place = remote.hosts.map { " of \($0)" } ?? ""
             clusterReport.addFinding(
@@ -51,7 +54,8 @@ struct UpgradeCheck {
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
             commitsWillWaitForReplica = true
-            clusterReport.addFinding(.notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
+            clusterReport.addFinding(
+                .notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
         }
     }
 

@@ -101,7 +101,8 @@ struct ModelDCS {
             case .value(let value): found?.value == value
             }
         guard holds else {
-            return .refused(found.map { ExistingKey($0, creationRevision: creationRevisions[write.key] ?? 0) }, wasRepeated: false)
+            return .refused(
+                found.map { ExistingKey($0, creationRevision: creationRevisions[write.key] ?? 0) }, wasRepeated: false)
         }
         for case .put(_, _, let session) in write.operations where !isAlive(session) { return .sessionLost }
         let hasChanged = change { dcs in

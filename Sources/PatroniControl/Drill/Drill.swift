@@ -51,7 +51,8 @@ struct Drill {
             return last - began > .seconds(1)
                 && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }
         }
-        session.terminal.printError("\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
+        session.terminal.printError(
+            "\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
         return DrillReport(
             scope: address.scope, kind: kind, began: wall, forecast: forecast, leader: leader,
             downtime: Self.longestPause(writer.acknowledged.map(\.at), since: began), acknowledgedRows: 0, lostRows: 0,

@@ -25,7 +25,8 @@ final class FlightRecorder: FlightRecording {
                 "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"
             )
         }
-        previousRunBytes = Mutex(place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousRunByteLimit) } ?? [])
+        previousRunBytes = Mutex(
+            place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousRunByteLimit) } ?? [])
     }
 
     func write(_ entry: FlightEntry) {

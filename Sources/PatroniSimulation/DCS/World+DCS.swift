@@ -65,8 +65,14 @@ extension World {
         guard !changes.isEmpty else { return }
         let message = KeyWatchMessage.events(changes.map(\.event))
         for member in members {
-            guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.watchStream.isOpen else { continue }
-            if isHung(incarnation.watchStream.server) { incarnation.watchStream.isStuck = true } else { send([message], to: incarnation) }
+            guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.watchStream.isOpen else {
+                continue
+            }
+            if isHung(incarnation.watchStream.server) {
+                incarnation.watchStream.isStuck = true
+            } else {
+                send([message], to: incarnation)
+            }
         }
     }
 

@@ -40,7 +40,8 @@ struct ServerFacts: Sendable {
                 throw .connectionLost("no answer about the server")
             }
             let settings =
-                facts["super"] == "on" ? try await connection.queryWithConfiguredSettings(ExplicitSettings.query, by: deadline) : []
+                facts["super"] == "on"
+                ? try await connection.queryWithConfiguredSettings(ExplicitSettings.query, by: deadline) : []
             server = ServerFacts(
                 version: await connection.serverVersion, instanceDetails: facts,
                 settings: settings.compactMap { row in row["name"].flatMap { name in row["value"].map { (name, $0) } }

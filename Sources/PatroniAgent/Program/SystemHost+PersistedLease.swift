@@ -41,7 +41,9 @@ extension SystemHost {
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
         let found = await offPool(by: SystemTime().now + .seconds(1)) { () -> PersistedLease? in
-            guard let boot = Self.bootID, let text = try? FileReading.text(Self.leaseFile(directory)) else { return nil }
+            guard let boot = Self.bootID, let text = try? FileReading.text(Self.leaseFile(directory)) else {
+                return nil
+            }
             return PersistedLease(text, of: member, boot: boot)
         }
         return found ?? nil
