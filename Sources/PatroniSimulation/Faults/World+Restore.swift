@@ -24,7 +24,7 @@ extension World {
         guard now + restore.outage + .seconds(45) < startMoment + plan.faultsEnd, let backup = dcsFaults.backup else {
             return
         }
-        guard activeFaults == 0, InvariantChecker.healthProblem(self) == nil, dcs.cluster.failover == nil,
+        guard activeFaults == 0, ClusterHealth.problem(in: self) == nil, dcs.cluster.failover == nil,
             members.allSatisfy({
                 !$0.wasPaused && $0.incarnation?.operatorJobCount == 0 && $0.incarnation?.isShutdownRequested == false
             })
