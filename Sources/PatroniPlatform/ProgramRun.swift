@@ -30,13 +30,14 @@ package struct ProgramRun: Sendable {
     /// Runs the program until it exits, the deadline passes or the task is cancelled. In the last two cases the program and its
     /// descendants receive SIGTERM, and SIGKILL 10 seconds later (HA-164).
     package func result(by deadline: Moment) async throws(ProgramError) -> ProgramResult {
+        let path = try await offPool { [executable] () throws(ProgramError) in try Self.locate(executable) }
         // A cancelled task starts no process, because pg_rewind would corrupt the data directory if it were terminated
         // right after starting.
         if Task.isCancelled { throw .cancelled(executable: executable) }
         guard let pipes = ProgramPipes(input: input, output: output) else {
             throw .notStarted(executable: executable, reason: "\(Errno.last)")
         }
-        let process = try start(pipes)
+        let process = try start(path, with: pipes)
         pipes.closeChildEnds()
         let reading = Task { await pipes.communicate() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
@@ -58,12 +59,17 @@ package struct ProgramRun: Sendable {
         throw isCancelled ? .cancelled(executable: executable) : .timedOut(executable: executable)
     }
 
-    private func start(_ pipes: ProgramPipes) throws(ProgramError) -> ProcessHandle {
+    /// Returns the path of the executable. This call blocks if the file system hangs.
+    private static func locate(_ executable: String) throws(ProgramError) -> FilePath {
         guard let path = SystemInfo.findExecutable(executable) else {
             let isThere = executable.contains("/") && FileReading.exists(FilePath(executable))
             let reason = isThere ? "\(Errno(EACCES))" : "there is no such program"
             throw .notStarted(executable: executable, reason: reason)
         }
+        return path
+    }
+
+    private func start(_ path: FilePath, with pipes: ProgramPipes) throws(ProgramError) -> ProcessHandle {
         do throws(SpawnError) {
             return try DetachedProcess.start(
                 path, Array(commandLine.dropFirst()),

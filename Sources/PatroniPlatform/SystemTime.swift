@@ -10,7 +10,8 @@ package protocol TimeSource: Sendable {
     var wallTime: WallTime { get }
     /// Sleeps until the deadline. Returns early, without an error, if the task is cancelled.
     func sleep(until deadline: Moment) async
-    /// Calls the handler at `deadline` unless the alarm is cancelled first. A cancelled alarm can still fire.
+    /// Calls the handler at `deadline` unless the alarm is cancelled first. An alarm that is cancelled at its deadline
+    /// can still fire.
     func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm
 }
 
@@ -33,14 +34,9 @@ extension TimeSource {
     }
 
     package func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {
-        taskAlarm(deadline, handler)
-    }
-
-    /// Returns an alarm that is implemented as a sleeping task.
-    package func taskAlarm(_ deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {
         let task = Task {
             await sleep(until: deadline)
-            handler()
+            if !Task.isCancelled { handler() }
         }
         return Alarm { task.cancel() }
     }
@@ -74,6 +70,12 @@ package struct SystemTime: TimeSource {
     /// Sleeps until the deadline. If the deadline passes while the system is suspended, the sleep ends as soon as the
     /// system resumes, because `ContinuousClock` uses `CLOCK_BOOTTIME` timers.
     package func sleep(until deadline: Moment) async {
+        // The runtime keeps the timer of a cancelled sleep until it expires, so a sleep without a deadline sets no timer.
+        if deadline >= .distantFuture {
+            let (stream, continuation) = AsyncStream<Void>.makeStream()
+            for await _ in stream {}
+            return continuation.finish()
+        }
         let remaining = deadline - now
         if remaining > .zero { try? await Task.sleep(for: remaining, tolerance: .zero, clock: .continuous) }
     }

@@ -28,6 +28,23 @@ import Testing
         #expect(await withDeadline(time.now + .seconds(3600)) { 7 } == 7)
     }
 
+    @Test func `a cancelled alarm does not fire`() async {
+        let fired = PendingValue<Bool>()
+        time.alarm(at: time.now + .seconds(600)) { fired.resolve(true) }.cancel()
+        #expect(await fired.value(by: time.now + .milliseconds(200), time: time) == nil)
+    }
+
+    @Test func `only cancellation ends a sleep without a deadline`() async {
+        let ended = PendingValue<Bool>()
+        let sleep = Task {
+            await time.sleep(until: .distantFuture)
+            ended.resolve(true)
+        }
+        #expect(await ended.value(by: time.now + .milliseconds(100), time: time) == nil)
+        sleep.cancel()
+        #expect(await ended.value(by: time.now + .seconds(60), time: time) == true)
+    }
+
     /// Leases are measured on `CLOCK_BOOTTIME` (7), which advances during a system suspend. Timers must use the same clock.
     @Test func `a pending alarm arms a timer on the boot time clock`() async throws {
         let alarm = time.alarm(at: time.now + .seconds(600)) {}

@@ -184,6 +184,16 @@ import Testing
         try FileTree.remove(FilePath(root))
     }
 
+    @Test func `WAL in the root of a volume is moved aside on that volume`() async throws {
+        let (root, data) = try spread()
+        try FileTree.create(FilePath("\(root)/wal/lost+found"))
+        _ = try await DataDirectoryRemoval.moveAside(FilePath(data))
+        #expect(FileReading.linkTarget(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal/.failed")
+        #expect(FileReading.exists(FilePath("\(data).failed/pg_wal/000000010000000000000001")))
+        #expect(try FileReading.names(in: FilePath("\(root)/wal")).sorted() == [".failed", "lost+found"])
+        try FileTree.remove(FilePath(root))
+    }
+
     @Test func `putting aside moves the whole cluster and replaces an older one`() async throws {
         let (root, data) = try spread()
         try FileTree.create(FilePath("\(data).failed/old"))

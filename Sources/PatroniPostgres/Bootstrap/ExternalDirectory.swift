@@ -74,9 +74,10 @@ package struct ExternalDirectory: Sendable, Hashable {
     }
 
     /// Moves this cluster's files to a sibling directory with the suffix `.failed`. An existing directory with that
-    /// name is removed.
+    /// name is removed. If this directory is the root of a volume, the files stay on the volume, in its `.failed`.
     func moveAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
-        let aside = path.appendingSuffix(".failed")
+        let isVolumeRoot = FileReading.exists(path.appending("lost+found"))
+        let aside = isVolumeRoot ? path.appending(".failed") : path.appendingSuffix(".failed")
         if try FileReading.kind(path) == .directory {
             let names = try FileReading.names(in: path)
             let own = names.filter { isClusterFile($0, version: cluster.version) }

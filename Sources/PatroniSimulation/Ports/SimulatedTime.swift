@@ -19,7 +19,13 @@ struct SimulatedTime: TimeSource {
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
         let own = incarnation
         // A dead agent's clock advances only while it waits.
-        if own.isDead { return taskAlarm(deadline, ring) }
+        if own.isDead {
+            let task = Task {
+                await sleep(until: deadline)
+                ring()
+            }
+            return Alarm { task.cancel() }
+        }
         let number = world.setAlarm(own, at: world.members[own.member].clock.global(deadline), ring)
         return Alarm { [world, incarnationID] in _ = world.incarnations[incarnationID].redeem(number) }
     }
